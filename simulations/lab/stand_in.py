@@ -64,7 +64,7 @@ class StandIn(ThreadingHTTPServer):
     def questions(self) -> list[Asked]:
         """The requests since the last call, without the holder's checks of the model."""
         requests, self.requests = self.requests, []
-        checks = "GET /v1/models", "GET /api/tags", "GET /api/ps"
+        checks = "GET /v1/models", "GET /api/tags", "GET /api/ps", "POST /api/show"
         return [it for it in requests if it.route not in checks and not is_sample(it.body)]
 
     def answer(self, route: str, body: Json | None) -> tuple[int, Json | Iterator[Json]]:

@@ -12,6 +12,8 @@ mod fields;
 mod filter;
 mod http;
 mod inspect;
+mod native;
+mod ollama;
 mod prompt;
 mod sample;
 mod schema;
@@ -178,7 +180,7 @@ impl Server {
         body: &str,
         progress: &Progress,
     ) -> Result<Value, ServerError> {
-        let request = Request::new(self, loaded, route, body)?;
+        let request = Request::new(self, loaded.software, route, body).await?;
         progress.add_line(&json!({"dropped": request.dropped}).to_string());
         let mut events = Events::open(self, loaded, &request, progress).await?;
         let mut whole = Whole::new(route);
@@ -208,7 +210,8 @@ impl Server {
             Err(error) => return Ok(json!({"error": format!("the request is invalid: {error}")})),
         };
         let completion = async {
-            let request = Request::new(self, loaded, prompt.route(), &prompt.body())?;
+            let body = prompt.body();
+            let request = Request::new(self, loaded.software, prompt.route(), &body).await?;
             let events = Events::open(self, loaded, &request, progress).await?;
             chunks::read(events, prompt.route(), progress).await
         };

@@ -33,7 +33,7 @@ struct Turn {
 
 /// Whether this server could cut the request's prompt without a word.
 pub fn may_cut(loaded: &Loaded, request: &Request) -> bool {
-    loaded.software == Software::Ollama && !request.route.is_ollamas()
+    loaded.software == Software::Ollama && !request.server_route.is_ollamas()
 }
 
 /// In OpenAI's words, which its clients look for.

@@ -1,8 +1,8 @@
 //! Makes a filtered request fit its server: the model, the owner's limit, the switch for thinking.
 
 use super::filter::{Filter, Object, invalid, raw};
-use super::inspect::{Loaded, Software};
-use super::{Server, ServerError, fields};
+use super::inspect::Software;
+use super::{Server, ServerError, fields, ollama};
 use pocketmesh_api::sharing::ServerRoute;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -10,18 +10,23 @@ use std::collections::BTreeSet;
 
 /// A request that may go to the server.
 pub struct Request {
+    /// The client's.
     pub route: ServerRoute,
+    /// Another one if the request is translated.
+    pub server_route: ServerRoute,
     pub body: String,
     /// The places of the client's fields that it lacks.
     pub dropped: BTreeSet<String>,
     /// Whether the client wants events. The holder asks for them anyway, to count the tokens.
     pub is_streamed: bool,
+    /// Whether the client requires a call of a tool, which this server does not enforce.
+    pub must_call: bool,
 }
 
 impl Request {
-    pub fn new(
+    pub async fn new(
         server: &Server,
-        loaded: &Loaded,
+        software: Software,
         route: ServerRoute,
         body: &str,
     ) -> Result<Self, ServerError> {
@@ -53,10 +58,24 @@ impl Request {
                 .facts
                 .as_ref()
                 .map(|it| it.abilities.contains("thinking"));
-            switch_thinking(&mut fields, route, loaded.software, thinks, &mut filter)?;
+            switch_thinking(&mut fields, route, software, thinks, &mut filter)?;
+        }
+        let mut server_route = route;
+        let mut must_call = false;
+        if software == Software::Ollama && !route.is_ollamas() {
+            if fields
+                .get("logit_bias")
+                .is_some_and(|bias| bias.get().contains(':'))
+            {
+                return Err(invalid("logit_bias", "is not read by Ollama: leave it out"));
+            }
+            must_call = ollama::keep_tool_choice(&mut fields)?;
+            server_route = ollama::keep_sampling(server, route, &mut fields).await?;
         }
         Ok(Self {
             route,
+            server_route,
+            must_call,
             body: serde_json::to_string(&fields).expect("all keys are texts"),
             dropped: filter.dropped,
             is_streamed,
@@ -176,7 +195,10 @@ fn switch_thinking(
     Ok(())
 }
 
-fn take<T: DeserializeOwned>(fields: &mut Object, name: &str) -> Result<Option<T>, ServerError> {
+pub fn take<T: DeserializeOwned>(
+    fields: &mut Object,
+    name: &str,
+) -> Result<Option<T>, ServerError> {
     let value = fields.remove(name).map(|it| serde_json::from_str(it.get()));
     value
         .transpose()

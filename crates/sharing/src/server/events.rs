@@ -1,7 +1,7 @@
 //! Reads a server's answer event by event, and ends it at the owner's limit.
 
 use super::http::{self, ANSWER_WITHIN, BYTES_MAX};
-use super::{Loaded, Request, Server, ServerError, context, whole::Ending};
+use super::{Loaded, Request, Server, ServerError, context, native::Translation, whole::Ending};
 use crate::{message::OUTPUT_BYTES_MAX, progress::Progress};
 use axum::body::Body;
 use futures::{StreamExt, stream};
@@ -67,6 +67,7 @@ pub struct Events<'a> {
     progress: &'a Progress,
     /// `None` once the holder has cut the answer.
     lines: Option<LineReader>,
+    translation: Option<Translation>,
     ending: Ending,
     /// The events that close a cut answer.
     closing: VecDeque<Event>,
@@ -75,6 +76,7 @@ pub struct Events<'a> {
     bytes: usize,
     /// As far as the server has stated it.
     stated: Usage,
+    has_called: bool,
     is_complete: bool,
 }
 
@@ -92,6 +94,9 @@ impl<'a> Events<'a> {
             request,
             progress,
             lines: None,
+            translation: (request.server_route != request.route)
+                .then(|| Translation::new(request.route)),
+            has_called: false,
             ending: Ending::new(request.route),
             closing: VecDeque::new(),
             tokens: 0,
@@ -100,7 +105,8 @@ impl<'a> Events<'a> {
             is_complete: false,
         };
         this.count();
-        let sent = http::send(server, request.route.path(), Some(request.body.clone())).await;
+        let path = request.server_route.path();
+        let sent = http::send(server, path, Some(request.body.clone())).await;
         let body = sent.inspect_err(|_| progress.set_tokens(0))?;
         // An answer in one piece has no line feed at its end.
         let body = body
@@ -132,6 +138,11 @@ impl<'a> Events<'a> {
         }
         self.tokens += u64::from(event.has_token());
         self.is_complete |= event.is_last();
+        self.has_called |= event.has_call();
+        if self.request.must_call && self.is_complete && !self.has_called {
+            let flaw = "the model has called no tool, and Ollama cannot make it: ask again";
+            return Err(ServerError::Invalid(flaw.into()));
+        }
         self.stated.update(&event.0);
         self.ending.add(&event);
         self.count();
@@ -184,7 +195,10 @@ impl<'a> Events<'a> {
                 let status = u16::deserialize(&error["code"]).unwrap_or(500);
                 return Err(http::failure(self.server, status, &json!({"error": error})));
             }
-            return Ok(Some(Event::new(event)));
+            return Ok(Some(Event::new(match &mut self.translation {
+                Some(translation) => translation.chunk(&event),
+                None => event,
+            })));
         }
         self.lines = None;
         Ok(None)
@@ -208,6 +222,17 @@ impl Event {
             Value::Array(items) => !items.is_empty(),
             _ => false,
         })
+    }
+
+    /// Whether it has a call of a tool, in OpenAI's or Anthropic's words.
+    fn has_call(&self) -> bool {
+        let event = &self.0;
+        let lists = [&event["content"], &event["response"]["output"]];
+        let items = lists.into_iter().filter_map(Value::as_array).flatten();
+        let kinds = ["tool_use", "function_call", "custom_tool_call"];
+        let mut items = items.chain([&event["item"], &event["content_block"]]);
+        event.pointer("/choices/0/delta/tool_calls/0").is_some()
+            || items.any(|item| kinds.iter().any(|kind| item["type"] == *kind))
     }
 
     /// Whether it says why the answer ends.

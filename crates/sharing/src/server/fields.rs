@@ -19,6 +19,11 @@ pub fn of(route: ServerRoute) -> &'static [Fields] {
     }
 }
 
+/// The names of the options of sampling.
+pub fn sampling() -> impl Iterator<Item = &'static str> {
+    SAMPLING.iter().map(|(name, _)| *name)
+}
+
 const NEVER: Rule = Only(&[]);
 const EMPTY: Rule = Only(&["[]", "{}", "\"\""]);
 const TEXTS: Rule = PlainOr(&List(&Plain));

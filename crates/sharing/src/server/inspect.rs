@@ -1,6 +1,6 @@
 //! Asks a server what it is, and what its model is. specs/protocol/sharing.md §6.
 
-use super::{Request, Sample, Server, ServerError, embed, events::Events, http};
+use super::{Request, Sample, Server, ServerError, embed, events::Events, http, ollama};
 use crate::{message::Facts, progress::Progress};
 use pocketmesh_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_types::Hash;
@@ -102,7 +102,7 @@ pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
     }
     if server.kind == ModelKind::Generate {
         let progress = Progress::default();
-        let request = Request::new(server, &before, ServerRoute::Chat, TRIAL)?;
+        let request = Request::new(server, before.software, ServerRoute::Chat, TRIAL).await?;
         let mut events = Events::open(server, &before, &request, &progress).await?;
         while events.next().await?.is_some() {}
         for route in [ServerRoute::Responses, ServerRoute::Messages] {
@@ -164,8 +164,7 @@ async fn running_context(server: &Server) -> u32 {
 }
 
 async fn describe_ollama(server: &mut Server, facts: &mut Facts) -> Result<(), ServerError> {
-    let body = json!({"model": server.model}).to_string();
-    let shown: Value = http::read_json(http::send(server, "/api/show", Some(body)).await?).await?;
+    let shown = ollama::show(server).await?;
     let listed = shown["capabilities"].as_array().into_iter().flatten();
     let can = |name: &&str| listed.clone().any(|it| it == name);
     if can(&"embedding") && !can(&"completion") {
@@ -178,8 +177,7 @@ async fn describe_ollama(server: &mut Server, facts: &mut Facts) -> Result<(), S
 
     let mut about = shown["model_info"].as_object().into_iter().flatten();
     let trained = about.find(|(key, _)| key.ends_with(".context_length"));
-    let mut parameters = shown["parameters"].as_str().unwrap_or_default().lines();
-    let chosen = parameters.find_map(|it| it.strip_prefix("num_ctx")?.trim().parse().ok());
+    let chosen = ollama::parameters(&shown).get("num_ctx").map(number);
     facts.context = chosen.or(trained.map(|it| number(it.1))).unwrap_or(0);
     Ok(())
 }

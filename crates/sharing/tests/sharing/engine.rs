@@ -29,6 +29,8 @@ pub struct Script {
     software: Software,
     /// The digest in Ollama, and the size in llama.cpp.
     pub version: u32,
+    /// The model's own settings, as Ollama shows them.
+    pub parameters: &'static str,
     /// Each number of a vector is off by this share. No page shows it.
     pub deviation: f32,
     /// It ignores every limit, and writes this many tokens, with this pause before each.
@@ -99,7 +101,10 @@ impl Script {
             (Software::Ollama, "/api/ps") => {
                 json!({"models": [{"name": MODEL, "context_length": CONTEXT}]})
             }
-            (Software::Ollama, "/api/show") => json!({"capabilities": ["completion", "thinking"]}),
+            (Software::Ollama, "/api/show") => json!({
+                "capabilities": ["completion", "thinking"],
+                "parameters": self.parameters,
+            }),
             // Here, a token is a word, and a picture has a hundred.
             (Software::Ollama, "/api/chat") if asked["_debug_render_only"] == true => {
                 let mut prompt = String::new();
@@ -200,6 +205,7 @@ impl Scene {
         let script = Arc::new(Mutex::new(Script {
             software,
             version: 1,
+            parameters: "",
             deviation: 0.0,
             tokens: 2,
             pause: Duration::ZERO,

@@ -7,6 +7,7 @@ mod checks;
 mod choices;
 mod engine;
 mod filter;
+mod ollama;
 mod rig;
 mod routing;
 mod servers;

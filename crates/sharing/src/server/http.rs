@@ -36,16 +36,14 @@ fn parse(url: &str) -> Result<Uri, ServerError> {
 }
 
 /// Sends a `GET`, or a `POST` with this JSON. Returns the body, if the status is a success.
-pub async fn send(
-    server: &Server,
-    route: &'static str,
-    json: Option<String>,
-) -> Result<Body, ServerError> {
+pub async fn send(server: &Server, route: &str, json: Option<String>) -> Result<Body, ServerError> {
     // Behind a proxy, the owner's address may end in something other than `/v1`.
-    let uri = parse(&match route.strip_prefix("/v1") {
+    let url = match route.strip_prefix("/v1") {
         Some(rest) => format!("{}{rest}", server.url),
         None => format!("{}{route}", server.url.trim_end_matches("/v1")),
-    })?;
+    };
+    parse(&server.url)?;
+    let uri: Uri = url.parse().map_err(|_| ServerError::Address)?;
     let (method, limit) = match json {
         Some(_) => (Method::POST, ANSWER_WITHIN),
         None => (Method::GET, LIST_WITHIN),
@@ -70,6 +68,15 @@ pub async fn send(
             Err(failure(server, status, &body))
         }
     }
+}
+
+/// A text as the value in a query.
+pub fn escaped(text: &str) -> String {
+    let escape = |byte: u8| match byte {
+        _ if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(escape).collect()
 }
 
 /// The error in a body, wherever llama.cpp, Ollama or vLLM put it, and without the key.

@@ -26,6 +26,10 @@ pub struct Loaded {
     marks: String,
     /// 0 if the server does not say it.
     pub context: u32,
+    /// Whether llama-server runs as a router, which loads its models when they are asked.
+    is_routed: bool,
+    /// A router shows the sizes of a model only while it is loaded.
+    is_unloaded: bool,
 }
 
 #[derive(Deserialize)]
@@ -66,7 +70,35 @@ pub async fn models(server: &Server) -> Result<(Software, Vec<String>), ServerEr
     Ok((software, names.map(String::from).collect()))
 }
 
+/// Has a router load the model, so that it is identified before it gets an asker's prompt.
 pub async fn loaded(server: &Server) -> Result<Loaded, ServerError> {
+    let before = listed(server).await?;
+    if !before.is_unloaded {
+        return Ok(before);
+    }
+    match server.kind {
+        ModelKind::Generate => try_chat(server, &before).await?,
+        _ => drop(embed::sample(server, &before).await?),
+    }
+    let after = listed(server).await?;
+    if after.is_unloaded {
+        return Err(ServerError::Status {
+            status: 503,
+            message: "it has unloaded the model for another one".into(),
+        });
+    }
+    Ok(after)
+}
+
+async fn try_chat(server: &Server, loaded: &Loaded) -> Result<(), ServerError> {
+    let progress = Progress::default();
+    let request = Request::new(server, loaded.software, ServerRoute::Chat, TRIAL).await?;
+    let mut events = Events::open(server, loaded, &request, &progress).await?;
+    while events.next().await?.is_some() {}
+    Ok(())
+}
+
+async fn listed(server: &Server) -> Result<Loaded, ServerError> {
     let (software, entries) = list(server).await?;
     let entry = entries.iter().find(|it| it["id"] == *server.model);
     let entry = entry.ok_or(ServerError::OtherModel)?;
@@ -82,10 +114,13 @@ pub async fn loaded(server: &Server) -> Result<Loaded, ServerError> {
             (marks, number(&entry["max_model_len"]))
         }
     };
+    let is_routed = software == Software::LlamaCpp && entry["status"].is_object();
     Ok(Loaded {
         software,
         marks: marks.to_string(),
         context,
+        is_routed,
+        is_unloaded: is_routed && meta.is_null() && entry["status"]["value"] != "loaded",
     })
 }
 
@@ -96,15 +131,12 @@ pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
     let mut facts = server.facts();
     match before.software {
         Software::Ollama => describe_ollama(server, &mut facts).await?,
-        Software::LlamaCpp => describe_llama_cpp(server, &mut facts).await,
+        Software::LlamaCpp => describe_llama_cpp(server, &before, &mut facts).await,
         // They do not say it, and refuse what they cannot do.
         Software::Vllm | Software::Other => drop(facts.abilities.insert("tools".into())),
     }
     if server.kind == ModelKind::Generate {
-        let progress = Progress::default();
-        let request = Request::new(server, before.software, ServerRoute::Chat, TRIAL).await?;
-        let mut events = Events::open(server, &before, &request, &progress).await?;
-        while events.next().await?.is_some() {}
+        try_chat(server, &before).await?;
         for route in [ServerRoute::Responses, ServerRoute::Messages] {
             if has_route(server, route).await {
                 facts.routes.insert(route.path().into());
@@ -126,7 +158,7 @@ pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
         }
     }
     // Ollama decides on the context when it loads a model.
-    if let context @ 1.. = loaded(server).await?.context {
+    if let context @ 1.. = listed(server).await?.context {
         facts.context = context;
     }
     facts.fingerprint = Some(before.fingerprint(&server.sample));
@@ -182,8 +214,13 @@ async fn describe_ollama(server: &mut Server, facts: &mut Facts) -> Result<(), S
     Ok(())
 }
 
-async fn describe_llama_cpp(server: &Server, facts: &mut Facts) {
-    let props = page(server, "/props").await;
+async fn describe_llama_cpp(server: &Server, loaded: &Loaded, facts: &mut Facts) {
+    let route = if loaded.is_routed {
+        format!("/props?model={}", http::escaped(&server.model))
+    } else {
+        "/props".into()
+    };
+    let props = page(server, &route).await;
     let template = props["chat_template"].as_str().unwrap_or_default();
     for (name, is_able) in [
         (
@@ -207,7 +244,7 @@ async fn has_route(server: &Server, route: ServerRoute) -> bool {
 }
 
 /// A page that only some servers have. `null` for the others.
-async fn page(server: &Server, route: &'static str) -> Value {
+async fn page(server: &Server, route: &str) -> Value {
     let read = async { http::read_json(http::send(server, route, None).await?).await };
     read.await.unwrap_or_default()
 }

@@ -29,6 +29,8 @@ pub struct Script {
     software: Software,
     /// The digest in Ollama, and the size in llama.cpp.
     pub version: u32,
+    /// Whether llama.cpp's router has loaded the model. `None` without a router.
+    pub is_loaded: Option<bool>,
     /// The model's own settings, as Ollama shows them.
     pub parameters: &'static str,
     /// Each number of a vector is off by this share. No page shows it.
@@ -61,6 +63,7 @@ impl Script {
             return (StatusCode::BAD_REQUEST, Body::empty());
         }
         self.requests.push((path.into(), asked.clone()));
+        self.is_loaded = self.is_loaded.map(|_| true);
         if let Some((status, body)) = self.replies.pop_front() {
             return (status, body.into());
         } else if path.contains("embed") {
@@ -92,7 +95,17 @@ impl Script {
         let meta = json!({"n_ctx": CONTEXT, "size": self.version});
         Some(match (self.software, path) {
             (Software::LlamaCpp, "/v1/models") => {
-                json!({"data": [{"id": MODEL, "owned_by": "llamacpp", "meta": meta}]})
+                let mut entry = json!({"id": MODEL, "owned_by": "llamacpp"});
+                if let Some(is_loaded) = self.is_loaded {
+                    entry["status"]["value"] = if is_loaded { "loaded" } else { "unloaded" }.into();
+                }
+                if self.is_loaded != Some(false) {
+                    entry["meta"] = meta;
+                }
+                json!({"data": [entry]})
+            }
+            (Software::LlamaCpp, "/props?model=%2Fhome%2Fana%2Fbig%2Egguf") => {
+                json!({"modalities": {"vision": true}})
             }
             (_, "/v1/models") => json!({"data": [{"id": MODEL, "owned_by": "library"}]}),
             (Software::Ollama, "/api/tags") => {
@@ -205,6 +218,7 @@ impl Scene {
         let script = Arc::new(Mutex::new(Script {
             software,
             version: 1,
+            is_loaded: None,
             parameters: "",
             deviation: 0.0,
             tokens: 2,
@@ -214,7 +228,8 @@ impl Scene {
             writing: Arc::default(),
         }));
         let shared = Arc::clone(&script);
-        let reply = async move |uri: Uri, body: String| shared.lock().reply(uri.path(), &body);
+        let reply =
+            async move |uri: Uri, body: String| shared.lock().reply(&uri.to_string(), &body);
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         tokio::spawn(axum::serve(listener, Router::new().fallback(reply)).into_future());

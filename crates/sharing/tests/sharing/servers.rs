@@ -330,3 +330,29 @@ async fn a_server_that_cannot_repeat_a_vector_still_answers() {
     let request = scene.rig.request(vec![json!("a hill").to_string()]);
     assert!(scene.rig.hear(request).await.answers[0]["embedding"].is_array());
 }
+
+#[tokio::test]
+async fn a_routers_model_answers_loaded_or_not_unless_it_is_replaced() {
+    for (kind, line) in [
+        (ModelKind::Generate, prompt(0)),
+        (ModelKind::Embed, json!("a").to_string()),
+    ] {
+        let mut scene = Scene::of(Software::LlamaCpp, kind, &["ana"]).await;
+        scene.script.lock().is_loaded = Some(false);
+        scene.share().await;
+        assert!(scene.server.facts().abilities.contains("vision"));
+        scene.rig.list().await;
+        scene.rig.choose().await;
+        let ask = async || scene.rig.hear(scene.rig.request(vec![line.clone()])).await;
+        for is_loaded in [true, false] {
+            scene.script.lock().is_loaded = Some(is_loaded);
+            assert_eq!(ask().await.answers[0]["error"], Value::Null);
+        }
+        scene.script.lock().is_loaded = Some(false);
+        scene.script.lock().version += 1;
+        scene.script.lock().requests.clear();
+        ask().await.assert_failed("has replaced the model");
+        // Only the request that loads it.
+        scene.arrived();
+    }
+}

@@ -46,6 +46,12 @@ pub enum Refusal {
          one, or use `pocketmesh mesh remove --stolen`"
     )]
     Alone,
+    #[error(
+        "no member is connected, and another device of `{0}` may have joined with the same \
+         invitation: wait for a member, or first shut such devices out with `pocketmesh mesh \
+         withdraw {0}`"
+    )]
+    MayHitOthers(String),
     #[error("`{0}` has no open invitation: `pocketmesh mesh members` lists them")]
     NoInvitation(String),
     #[error(
@@ -226,7 +232,9 @@ impl Officer<'_> {
         let mut devices: BTreeSet<PeerId> = owned.map(|place| place.peer).collect();
         if tickets.is_empty() {
             let undecided = |refusal| self.members.find_undecided(wanted).ok_or(refusal);
-            devices.insert(self.find(wanted).or_else(undecided)?);
+            let device = self.find(wanted).or_else(undecided)?;
+            self.check_others_are_known(device)?;
+            devices.insert(device);
         }
         if devices.contains(&self.me) {
             return Err(Refusal::OwnDevice);
@@ -244,6 +252,19 @@ impl Officer<'_> {
         let removals = whole.chain(others.map(|place| place.removal()));
         statements.extend(removals.map(|fact| self.sign(fact)));
         Ok(statements)
+    }
+
+    /// A removal closes the device's invitations. That shuts out every device which has used one of
+    /// them without this officer's knowledge.
+    fn check_others_are_known(&self, device: PeerId) -> Result<(), Refusal> {
+        let mut open = self.roll.vacancies();
+        match open.find(|it| self.is_alone && self.roll.holds(it.ticket, device)) {
+            Some(vacancy) => {
+                let owner = self.members.owners().label(&vacancy.owner);
+                Err(Refusal::MayHitOthers(owner.into()))
+            }
+            None => Ok(()),
+        }
     }
 
     pub fn find(&self, wanted: &str) -> Result<PeerId, Refusal> {

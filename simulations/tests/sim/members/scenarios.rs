@@ -154,6 +154,35 @@ fn a_removed_device_returns_neither_with_a_new_key_nor_without_a_new_invitation(
 }
 
 #[test]
+fn a_removal_spares_the_device_that_has_joined_while_the_founder_was_away() {
+    let mut world = World::new(None);
+    let cleo = world.member("cleo");
+    let ticket = world.invite(FOUNDER, "ben", 2);
+    let pc = world.enter(&ticket, FOUNDER).expect("it is invited");
+    world.start(FOUNDER);
+    let phone = world.enter(&ticket, cleo).expect("it is invited");
+    let removal = remove(&id(pc).to_string());
+    let refusal = world.refusal(FOUNDER, removal.clone());
+    assert!(refusal.contains("mesh withdraw ben"), "{refusal}");
+
+    world.connect(FOUNDER, cleo).expect("both are members");
+    world.settle();
+    world.order(FOUNDER, removal);
+    assert_eq!(world.members(cleo), [FOUNDER, cleo, phone]);
+}
+
+#[test]
+fn an_officer_that_is_alone_removes_a_device_once_its_invitation_is_withdrawn() {
+    let mut world = World::new(None);
+    let ticket = world.invite(FOUNDER, "ben", 2);
+    let pc = world.enter(&ticket, FOUNDER).expect("it is invited");
+    world.stop(pc);
+    world.order(FOUNDER, Command::Withdraw("ben".into()));
+    world.order(FOUNDER, remove(&id(pc).to_string()));
+    assert_eq!(world.members(FOUNDER), [FOUNDER]);
+}
+
+#[test]
 fn of_two_devices_that_take_the_last_place_at_once_only_one_stays() {
     let mut world = World::new(None);
     let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));

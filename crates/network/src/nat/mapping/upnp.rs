@@ -1,5 +1,7 @@
 //! Port mappings by UPnP's Internet Gateway Device.
 
+mod services;
+
 use super::{Forwarding, Grant, LIFE};
 use crate::address::{Socket, Transport};
 use igd_next::{
@@ -17,7 +19,6 @@ use std::{
 /// The ports that are tried if another device has ours. They lie above those that daemons choose.
 const SPARE_PORTS: u16 = 8;
 const SPARE_FROM: u16 = 32_768;
-const SERVICE: &str = "urn:schemas-upnp-org:service:WANIPConnection:1";
 
 #[derive(Default)]
 pub(super) struct Upnp {
@@ -65,12 +66,12 @@ impl Upnp {
         if let Some(gateway) = &self.gateway
             && pocketmesh_io::source_ip::towards(gateway.addr.ip()) == Some(own.ip)
             && let Some(ip) = outer_ip(gateway).await
+            && !ip.is_unspecified()
         {
             return Some((gateway.clone(), ip));
         }
         self.gateway = None;
-        let gateway = search_gateway(SearchOptions::default()).await.ok()?;
-        let ip = outer_ip(&gateway).await?;
+        let (gateway, ip) = discover(SearchOptions::default()).await?;
         Some((self.gateway.insert(gateway).clone(), ip))
     }
 
@@ -120,6 +121,21 @@ impl Upnp {
     }
 }
 
+/// The router's service that is connected, or else its first one. A router for DSL may list an idle
+/// service before the one that has its line.
+async fn discover(options: SearchOptions) -> Option<(Gateway<Tokio>, IpAddr)> {
+    let first = search_gateway(options).await.ok()?;
+    let told = outer_ip(&first).await;
+    if told.is_none_or(|ip| ip.is_unspecified()) {
+        for other in services::beside(&first).await {
+            if let Some(ip) = outer_ip(&other).await.filter(|ip| !ip.is_unspecified()) {
+                return Some((other, ip));
+            }
+        }
+    }
+    Some((first, told?))
+}
+
 /// A router that is behind another one may answer without an address. That counts as 0.0.0.0.
 async fn outer_ip(gateway: &Gateway<Tokio>) -> Option<IpAddr> {
     match gateway.get_external_ip().await {
@@ -143,17 +159,18 @@ async fn remove(gateway: &Gateway<Tokio>, own: Socket, port: u16) {
 /// action. Source: WANIPConnection:1, §2.4.15.
 async fn leads_to(gateway: &Gateway<Tokio>, own: Socket, port: u16) -> Option<bool> {
     let action = "GetSpecificPortMappingEntry";
+    let service = &gateway.service_type;
     let body = format!(
         r#"<?xml version="1.0"?>
 <s:Envelope s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/" xmlns:s="http://schemas.xmlsoap.org/soap/envelope/">
-<s:Body><u:{action} xmlns:u="{SERVICE}">
+<s:Body><u:{action} xmlns:u="{service}">
 <NewRemoteHost></NewRemoteHost>
 <NewExternalPort>{port}</NewExternalPort>
 <NewProtocol>{}</NewProtocol>
 </u:{action}></s:Body></s:Envelope>"#,
         protocol(own)
     );
-    let header = format!("\"{SERVICE}#{action}\"");
+    let header = format!("\"{service}#{action}\"");
     let answer = Tokio::send_async(&gateway.to_string(), &header, &body).await;
     let answer = answer.ok()?;
     match answer.contains("NewInternalClient") {
@@ -167,5 +184,98 @@ fn protocol(own: Socket) -> PortMappingProtocol {
     match own.transport {
         Transport::Tcp => PortMappingProtocol::TCP,
         Transport::Quic => PortMappingProtocol::UDP,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, UdpSocket},
+    };
+
+    const IP: &str = "urn:schemas-upnp-org:service:WANIPConnection:1";
+    const PPP: &str = "urn:schemas-upnp-org:service:WANPPPConnection:1";
+    const OUTER: &str = "11.0.0.7";
+    const SCHEMA: &str = "<scpd><actionList><action><name>AddPortMapping</name><argumentList>\
+        <argument><name>NewExternalPort</name><direction>in</direction></argument>\
+        </argumentList></action></actionList></scpd>";
+
+    /// What a router says that has its line on PPP, and checks the type of each request.
+    fn answer(listed: &[&str], request: &str) -> String {
+        let path = request.split(' ').nth(1).unwrap();
+        let Some(nth) = path.strip_prefix("/control/") else {
+            let services = listed.iter().enumerate().map(|(nth, kind)| {
+                format!(
+                    "<service><serviceType>{kind}</serviceType><SCPDURL>/schema</SCPDURL>\
+                     <controlURL>/control/{nth}</controlURL></service>"
+                )
+            });
+            let services = String::from_iter(services);
+            return match path {
+                "/schema" => SCHEMA.into(),
+                _ => format!("<root><device><serviceList>{services}</serviceList></device></root>"),
+            };
+        };
+        let kind = listed[nth.parse::<usize>().unwrap()];
+        let asks = |action| request.contains(&format!("{kind}#{action}"));
+        let body = if asks("GetExternalIPAddress") {
+            let ip = if kind == PPP { OUTER } else { "" };
+            format!(
+                "<GetExternalIPAddressResponse><NewExternalIPAddress>{ip}</NewExternalIPAddress>\
+                 </GetExternalIPAddressResponse>"
+            )
+        } else if kind == PPP && asks("AddPortMapping") {
+            "<AddPortMappingResponse/>".into()
+        } else if kind == PPP && asks("GetSpecificPortMappingEntry") {
+            "<NewInternalClient>127.0.0.1</NewInternalClient>".into()
+        } else {
+            "<Fault/>".into()
+        };
+        format!("<Envelope><Body>{body}</Body></Envelope>")
+    }
+
+    /// Starts such a router on loopback. Returns the search that finds it.
+    async fn router(listed: &'static [&'static str]) -> SearchOptions {
+        let search = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let web = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut options = SearchOptions::default();
+        options.broadcast_address = search.local_addr().unwrap();
+        options.allowed_gateway_ips = vec![Ipv4Addr::LOCALHOST.into()];
+        tokio::spawn(async move {
+            let (_, asker) = search.recv_from(&mut [0; 1500]).await.unwrap();
+            let address = web.local_addr().unwrap();
+            let found = format!("HTTP/1.1 200 OK\r\nLOCATION: http://{address}/root\r\n\r\n");
+            search.send_to(found.as_bytes(), asker).await.unwrap();
+            loop {
+                let (mut stream, _) = web.accept().await.unwrap();
+                let mut request = String::new();
+                while !request.ends_with(match request.starts_with("GET") {
+                    true => "\r\n\r\n",
+                    false => "</s:Envelope>",
+                }) {
+                    request.push(stream.read_u8().await.unwrap().into());
+                }
+                let body = answer(listed, &request);
+                let length = body.len();
+                let reply = format!("HTTP/1.0 200 OK\r\nContent-Length: {length}\r\n\r\n{body}");
+                stream.write_all(reply.as_bytes()).await.unwrap();
+            }
+        });
+        options
+    }
+
+    #[tokio::test]
+    async fn the_port_is_mapped_by_the_service_that_has_the_line() {
+        let own = Socket::of(&"/ip4/127.0.0.1/tcp/4001".parse().unwrap()).unwrap();
+        for listed in [&[PPP][..], &[IP, PPP]] {
+            let (gateway, ip) = discover(router(listed).await).await.unwrap();
+            assert_eq!(ip.to_string(), OUTER);
+            assert_eq!(Upnp::default().add(&gateway, own).await.unwrap(), 4001);
+            assert_eq!(leads_to(&gateway, own, 4001).await, Some(true));
+        }
+        let (_, ip) = discover(router(&[IP]).await).await.unwrap();
+        assert!(ip.is_unspecified());
     }
 }

@@ -3,6 +3,7 @@
 use crate::{address_book::SignedListing, traffic::RelayLimits};
 use libp2p::Multiaddr;
 use pocketmesh_types::{PeerId, fairness::Rate, limits};
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, time::Duration};
 use zeroize::Zeroizing;
 
@@ -46,6 +47,8 @@ pub struct Config {
     pub dial_private: bool,
     /// Whether and how the members of a closed mesh look each other up outside it.
     pub lookup: Option<Lookup>,
+    /// The [nodes of the lookup](crate::Handle::known_nodes) of an earlier run.
+    pub known_nodes: KnownNodes,
     /// Whether this peer answers queries of the distributed hash table.
     pub dht: DhtRole,
     /// Names of the bulk protocols for which inbound streams are accepted. A name with a version, such
@@ -77,6 +80,7 @@ impl Config {
             mdns: false,
             dial_private: false,
             lookup: None,
+            known_nodes: KnownNodes::default(),
             dht: DhtRole::Server,
             streams: Vec::new(),
             agent: concat!("pocketmesh/", env!("CARGO_PKG_VERSION")).into(),
@@ -88,12 +92,20 @@ impl Config {
 /// How a member of a closed mesh uses BitTorrent's hash table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lookup {
-    /// The key of the mesh. Only those who know it can find and read the records.
+    /// The key of the mesh.
     pub mesh: PeerId,
     /// The nodes that are asked first, as `HOST:PORT`.
     pub nodes: Vec<String>,
     /// The keys of the invitations whose replies this device waits for.
     pub invitations: BTreeSet<PeerId>,
+}
+
+/// Nodes of BitTorrent's hash table, with which the lookup starts even if the named ones are gone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownNodes {
+    /// The [`Lookup::nodes`] that have led to them. Other names may mean another table.
+    pub(crate) named: Vec<String>,
+    pub(crate) found: Vec<String>,
 }
 
 /// What the device's owner allows at the moment.

@@ -85,6 +85,7 @@ impl Connectivity {
             Event::Listed { peer, from } => {
                 self.listings.on_news(peer, from);
                 self.calls.forget(&peer);
+                self.lookups.on_listed(peer);
             }
             Event::Reply { peer, addresses } => self.calls.add_reply(peer, &addresses, now),
             Event::Invited { by } => self.lookups.on_invited(by, now),

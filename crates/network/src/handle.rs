@@ -3,7 +3,7 @@
 
 use crate::{
     address_book::AddressBook,
-    config::{Config, Lookup, Rules},
+    config::{Config, KnownNodes, Lookup, Rules},
     dial::DialError,
     door::{Door, Members},
     event::GossipToken,
@@ -21,6 +21,7 @@ use pocketmesh_types::{
     Acceptance, Direction, Exclusion, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
+use pocketmesh_wire::Key;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -117,6 +118,7 @@ pub(crate) struct Shared {
     /// Whether the router or the lookup was just asked for our address, and may still answer.
     pub(crate) awaits_address: watch::Sender<bool>,
     pub(crate) book: Mutex<AddressBook>,
+    pub(crate) known_nodes: Mutex<KnownNodes>,
     /// When the last connection with each member ended, if it had worked and was only idle.
     pub(crate) rested: Mutex<BTreeMap<PeerId, Instant>>,
     listening: Mutex<Vec<Multiaddr>>,
@@ -146,6 +148,7 @@ impl Shared {
             outages: Mutex::default(),
             awaits_address: watch::Sender::new(false),
             book: Mutex::default(),
+            known_nodes: Mutex::new(config.known_nodes.clone()),
             rested: Mutex::default(),
             listening: Mutex::default(),
             failure: Mutex::default(),
@@ -234,7 +237,7 @@ pub(crate) enum Command {
     SetLookup(Option<Lookup>),
     Reply {
         inviter: PeerId,
-        ticket: Box<n0_mainline::SigningKey>,
+        ticket: Box<Key>,
     },
     Relay(Option<RelayLimits>),
     Open {
@@ -342,10 +345,15 @@ impl Handle {
         self.command(Command::SetLookup(lookup)).await
     }
 
+    /// The form for [`Config::known_nodes`].
+    pub fn known_nodes(&self) -> KnownNodes {
+        self.shared.known_nodes.lock().clone()
+    }
+
     /// Until this device has a neighbour, it looks its inviter up, and publishes its own addresses
     /// under the secret of its invitation.
     pub async fn reply_by_lookup(&self, inviter: PeerId, secret: &[u8; 32]) -> Result<(), Stopped> {
-        let ticket = Box::new(n0_mainline::SigningKey::from_bytes(secret));
+        let ticket = Box::new(Key::from_seed(secret));
         self.command(Command::Reply { inviter, ticket }).await
     }
 

@@ -76,7 +76,8 @@ mod uplink;
 pub use address::{direct_ip, is_public, lookup_address, peer_to_look_up};
 pub use address_book::{AddressBook, LISTED_MEMBERS_MAX, Listing, SignedListing};
 pub use config::{
-    BadNetworkName, Config, DhtRole, Limits, Lookup, Participation, Rules, check_network_name,
+    BadNetworkName, Config, DhtRole, KnownNodes, Limits, Lookup, Participation, Rules,
+    check_network_name,
 };
 pub use dial::DialError;
 pub use door::Members;

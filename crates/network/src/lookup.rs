@@ -6,19 +6,24 @@
 mod guard;
 mod record;
 
+pub(crate) use record::Secret;
+
 use crate::{
     address_book::SignedListing,
-    config::Lookup,
-    connectivity::{Outcome, Round},
+    config::{KnownNodes, Participation},
+    connectivity::Outcome,
+    handle::Shared,
 };
 use futures::{StreamExt, future::join_all};
 use guard::Guard;
-use n0_mainline::{Dht, MutableItem, SigningKey};
+use n0_mainline::{Dht, MutableItem};
+use parking_lot::Mutex;
 use pocketmesh_io::{dns, now};
 use pocketmesh_types::PeerId;
-use record::Secret;
 use std::{
+    collections::BTreeMap,
     net::{IpAddr, SocketAddrV4},
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{sync::mpsc, time::timeout};
@@ -32,22 +37,26 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const NODE_LIFE: Duration = Duration::from_secs(600);
 /// The nodes that are remembered for the next start, in case the named ones fail.
 const KNOWN_MAX: usize = 8;
+/// The nodes to which the library sends a record.
+const COPIES: usize = 20;
 /// Reports that wait for the driver: a few records of each key in a round.
 const REPORTS_MAX: usize = 128;
 
 /// A round, with all that it needs.
 pub(crate) struct Visit {
-    pub(crate) round: Round,
-    pub(crate) settings: Lookup,
+    /// The nodes that are asked first, as `HOST:PORT`.
+    pub(crate) nodes: Vec<String>,
+    /// The records that are read, each with the key of its writer.
+    pub(crate) reads: Vec<(PeerId, Secret)>,
     pub(crate) own: Option<SignedListing>,
-    /// The keys under which `own` is published.
-    pub(crate) signers: Vec<SigningKey>,
+    /// The records in which `own` is published.
+    pub(crate) writes: Vec<Secret>,
     /// Whether the node ends with this visit.
     pub(crate) is_last: bool,
 }
 
 pub(crate) enum Report {
-    /// The record under this key has this listing, whose signature is not checked yet.
+    /// The record that this key has written has this listing, whose signature is not checked yet.
     Found(PeerId, SignedListing),
     Ended(Outcome),
 }
@@ -59,10 +68,10 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn start() -> Self {
+    pub(crate) fn start(shared: Arc<Shared>) -> Self {
         let (visits, received) = mpsc::channel(1);
         let (sender, reports) = mpsc::channel(REPORTS_MAX);
-        tokio::spawn(serve(received, sender));
+        tokio::spawn(serve(received, sender, shared));
         Self { visits, reports }
     }
 
@@ -72,29 +81,39 @@ impl Client {
     }
 }
 
-async fn serve(mut visits: mpsc::Receiver<Visit>, reports: mpsc::Sender<Report>) {
+async fn serve(
+    mut visits: mpsc::Receiver<Visit>,
+    reports: mpsc::Sender<Report>,
+    shared: Arc<Shared>,
+) {
     let mut node: Option<Node> = None;
-    let mut known = Vec::new();
     loop {
         let next = match node {
-            Some(_) => timeout(IDLE_MAX, visits.recv()).await,
-            None => Ok(visits.recv().await),
+            Some(_) => {
+                let next = while_online(&shared, timeout(IDLE_MAX, visits.recv())).await;
+                next.and_then(Result::ok)
+            }
+            None => Some(visits.recv().await),
         };
-        node.take_if(|it| next.is_err() || it.started.elapsed() > NODE_LIFE);
+        node.take_if(|it| next.is_none() || it.started.elapsed() > NODE_LIFE);
         let visit = match next {
-            Ok(Some(visit)) => visit,
-            Ok(None) => return,
-            Err(_) => continue,
+            Some(Some(visit)) => visit,
+            Some(None) => return,
+            None => continue,
         };
         if node.is_none() {
-            node = Node::start(&visit.settings.nodes, &known).await;
+            node = Node::start(&visit.nodes, &shared).await;
         }
         let mut outcome = Outcome::default();
         if let Some(node) = &node {
-            outcome = node.visit(&visit, &reports).await;
-            let mut table = node.dht.to_bootstrap().await.unwrap_or_default();
-            table.truncate(KNOWN_MAX);
-            known = if table.is_empty() { known } else { table };
+            let ended = while_online(&shared, node.visit(&visit, &reports)).await;
+            // The owner's rules have cut it short, which is no fault of the table.
+            outcome = ended.unwrap_or(Outcome {
+                has_answers: true,
+                outer_ip: None,
+                is_unpublished: true,
+            });
+            node.remember_table(&visit.nodes, &shared).await;
         }
         // The library would keep asking by itself, and a phone's radio should rest.
         node.take_if(|_| !outcome.has_answers || visit.is_last);
@@ -104,19 +123,37 @@ async fn serve(mut visits: mpsc::Receiver<Visit>, reports: mpsc::Sender<Report>)
     }
 }
 
+/// `None` as soon as the owner's rules, such as the limit on data, allow no traffic.
+async fn while_online<T>(shared: &Shared, work: impl Future<Output = T>) -> Option<T> {
+    let mut rules = shared.rules.subscribe();
+    let offline = async {
+        let found = rules.wait_for(|rules| rules.participation == Participation::Offline);
+        drop(found.await);
+    };
+    tokio::select! {
+        () = offline => None,
+        done = work => Some(done),
+    }
+}
+
 struct Node {
     dht: Dht,
     guard: Guard,
     started: Instant,
+    /// The highest number that was read under each key. Nodes then leave out a record that is no newer.
+    numbers: Mutex<BTreeMap<[u8; 32], i64>>,
 }
 
 impl Node {
-    async fn start(names: &[String], known: &[String]) -> Option<Self> {
+    async fn start(names: &[String], shared: &Shared) -> Option<Self> {
         let named = join_all(names.iter().map(|name| resolve(name))).await;
         let named = Vec::from_iter(named.into_iter().flatten());
-        let guard = Guard::new(&named);
+        let guard = Guard::new(&named, Arc::clone(&shared.meters));
         let mut first = Vec::from_iter(named.iter().map(SocketAddrV4::to_string));
-        first.extend_from_slice(known);
+        let known = shared.known_nodes.lock().clone();
+        if known.named == names {
+            first.extend(known.found);
+        }
         if first.is_empty() {
             return None;
         }
@@ -129,24 +166,34 @@ impl Node {
             dht,
             guard,
             started: Instant::now(),
+            numbers: Mutex::default(),
         })
     }
 
+    async fn remember_table(&self, names: &[String], shared: &Shared) {
+        let mut found = self.dht.to_bootstrap().await.unwrap_or_default();
+        let mut known = shared.known_nodes.lock();
+        // Those that still answer stay, so that an idle device seldom writes to its disk.
+        found.sort_by_key(|node| (!known.found.contains(node), node.clone()));
+        found.truncate(KNOWN_MAX);
+        found.sort();
+        if !found.is_empty() {
+            let named = names.to_vec();
+            *known = KnownNodes { named, found };
+        }
+    }
+
     async fn visit(&self, visit: &Visit, reports: &mpsc::Sender<Report>) -> Outcome {
-        let secret = Secret::of(&visit.settings.mesh);
         let answers = self.guard.answers();
-        let reading = join_all(visit.round.keys.iter().map(|&key| {
-            let secret = &secret;
-            self.read(key.0, secret, move |item| {
-                if let Some(listing) = secret.open(key, item.value()) {
-                    // The next round finds it again.
-                    let _ = reports.try_send(Report::Found(key, listing));
-                }
+        let reading = join_all(visit.reads.iter().map(|(writer, secret)| {
+            self.read(secret, move |item| {
+                let found = secret.open(item.value());
+                found.is_none_or(|it| reports.try_send(Report::Found(*writer, it)).is_ok())
             })
         }));
         let publishing = join_all(visit.own.iter().flat_map(|own| {
-            let signers = visit.signers.iter();
-            signers.map(|signer| self.publish(signer, own, &secret))
+            let writes = visit.writes.iter();
+            writes.map(move |secret| self.publish(secret, own))
         }));
         let (read, stored) = tokio::join!(reading, publishing);
         if read.is_empty() && stored.is_empty() {
@@ -168,41 +215,33 @@ impl Node {
         }
     }
 
-    /// Shows each record that is newer than those before it. Returns the highest number.
-    async fn read(
-        &self,
-        key: [u8; 32],
-        secret: &Secret,
-        show: impl Fn(&MutableItem),
-    ) -> Option<i64> {
-        let mut newest = None;
+    /// Offers `take` each record that is newer than those which it has taken, in this round or an
+    /// earlier one. Returns the highest number of those.
+    async fn read(&self, secret: &Secret, take: impl Fn(&MutableItem) -> bool) -> Option<i64> {
+        let key = secret.signer().verifying_key().to_bytes();
+        let known = self.numbers.lock().get(&key).copied();
+        let mut newest = known;
         let reading = async {
-            let salt = secret.salt(&key);
-            let mut items = self.dht.get_mutable(&key, Some(&salt), None).await.ok()?;
+            let mut items = self.dht.get_mutable(&key, None, known).await.ok()?;
             loop {
                 let item = items.next().await?;
-                if newest < Some(item.seq()) {
+                if newest < Some(item.seq()) && take(&item) {
                     newest = Some(item.seq());
-                    show(&item);
                 }
             }
         };
         let _: Result<Option<()>, _> = timeout(STEP_WITHIN, reading).await;
+        self.numbers.lock().insert(key, newest?);
         newest
     }
 
-    async fn publish(
-        &self,
-        signer: &SigningKey,
-        own: &SignedListing,
-        secret: &Secret,
-    ) -> Option<()> {
-        let key = signer.verifying_key().to_bytes();
-        let value = secret.seal(PeerId(key), own)?;
+    async fn publish(&self, secret: &Secret, own: &SignedListing) -> Option<()> {
+        let value = secret.seal(own)?;
         // Nodes refuse a lower number, and our clock may have been set back.
-        let stored = self.read(key, secret, |_| {}).await.unwrap_or_default();
+        let stored = self.read(secret, |_| true).await.unwrap_or_default();
         let number = stored.saturating_add(1).max(now().0.try_into().ok()?);
-        let item = MutableItem::new(signer, &value, number, Some(&secret.salt(&key)));
+        let item = MutableItem::new(&secret.signer(), &value, number, None);
+        self.guard.count_sent(COPIES * value.len());
         let put = timeout(STEP_WITHIN, self.dht.put_mutable(item, None)).await;
         put.ok()?
             .inspect_err(|error| tracing::debug!(%error, "no node has stored our listing"))

@@ -137,6 +137,7 @@ async fn start_and_serve(
     network_config.rules = device.network_rules(&recovered.peer, home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
+    network_config.known_nodes = peers::load_nodes(&recovered.files.index).unwrap_or_default();
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
     let socket = home.place_socket()?;
     let listener = Listener::bind(&socket)?;

@@ -28,6 +28,14 @@ impl Key {
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
+
+    /// The secret that only this key and that of `other` can compute, by X25519. Hash it before any
+    /// use. `None` if `other` is no key, or a weak one.
+    pub fn secret_with(&self, other: &PeerId) -> Option<[u8; 32]> {
+        let other = VerifyingKey::from_bytes(&other.0).ok()?;
+        let shared = other.to_montgomery().mul_clamped(self.0.to_scalar_bytes());
+        (!other.is_weak()).then(|| shared.to_bytes())
+    }
 }
 
 impl core::fmt::Debug for Key {

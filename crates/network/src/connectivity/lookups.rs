@@ -32,6 +32,11 @@ const REPUBLISH_EVERY: Duration = HOUR;
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);
 /// The members, and the invitations, that one round looks up. In a larger mesh they take turns.
 const KEYS_MAX: usize = 12;
+/// The absent members for which a device publishes, unless it is reachable and so of use to all.
+const READERS_MAX: usize = 32;
+/// A member is looked up again after this fraction of its absence: two minutes after a night, and
+/// [`RARELY`] after two and a half days.
+const ABSENCE_PER_PAUSE: u32 = 240;
 
 #[derive(Default)]
 pub(super) struct Lookups {
@@ -42,8 +47,13 @@ pub(super) struct Lookups {
     read: Option<Instant>,
     /// When each key was last looked up.
     asked: BTreeMap<PeerId, Instant>,
+    /// Since when each absent member has given no sign of life.
+    absent: BTreeMap<PeerId, Instant>,
+    /// When the last round that published began, and for whom it did.
     published: Option<Instant>,
-    is_published: bool,
+    last_readers: Vec<PeerId>,
+    /// When our present listing was published for each reader.
+    written: BTreeMap<PeerId, Instant>,
     /// Rounds are frequent until then.
     hurried: Option<Instant>,
     /// When we last lost a neighbour.
@@ -80,14 +90,23 @@ impl Lookups {
         self.lost = Some(now);
     }
 
+    /// A member has signed a new listing, so it is on.
+    pub(super) fn on_listed(&mut self, member: PeerId) {
+        self.absent.remove(&member);
+    }
+
+    fn is_hurried(&self, now: Instant) -> bool {
+        self.hurried.is_some_and(|until| now < until)
+    }
+
     pub(super) fn on_own_listing(&mut self, now: Instant) {
-        self.is_published = false;
+        self.written.clear();
         self.hurry(now, OFTEN_FOR);
     }
 
     pub(super) fn on_invited(&mut self, inviter: PeerId, now: Instant) {
         self.inviter = Some(inviter);
-        self.is_published = false;
+        self.written.remove(&inviter);
         self.read = None;
         self.hurry(now, OFTEN_FOR_INVITATION);
     }
@@ -95,7 +114,9 @@ impl Lookups {
     /// Returns whether the nodes answer again after a failure.
     pub(super) fn on_outcome(&mut self, outcome: Outcome) -> bool {
         self.is_running = false;
-        self.is_published &= !outcome.is_unpublished;
+        if outcome.is_unpublished {
+            self.written.retain(|it, _| !self.last_readers.contains(it));
+        }
         let before = self.has_answers.replace(outcome.has_answers);
         before == Some(false) && outcome.has_answers
     }
@@ -109,7 +130,7 @@ impl Lookups {
     ) {
         let lookup = situation.config.lookup.as_ref();
         let Some(lookup) = lookup.filter(|_| !situation.members.is_empty()) else {
-            self.is_published = false;
+            self.written.clear();
             self.has_answers = None;
             return;
         };
@@ -126,22 +147,23 @@ impl Lookups {
         if self.is_running {
             return;
         }
+        self.note_absences(now, situation);
         let (pause, reason) = self.pause(now, situation, evidence);
         let is_due = self.read.is_none_or(|at| at + pause <= now);
         let keys = match is_due {
             true => self.take_keys(now, situation),
             false => Vec::new(),
         };
-        let publishes = self.take_turn_to_publish(now, situation);
+        self.last_readers = self.take_readers(now, situation, evidence);
         let reads = is_due && (!keys.is_empty() || self.has_answers != Some(true));
         if reads {
             self.read = Some(now);
-        } else if !publishes {
+        } else if self.last_readers.is_empty() {
             return;
         }
         let round = Round {
             keys,
-            publishes,
+            readers: self.last_readers.clone(),
             // Other devices of the same invitation write over our reply.
             replies: self.inviter.is_some() && self.has_answers == Some(true),
         };
@@ -170,7 +192,7 @@ impl Lookups {
         // Without a neighbour on the internet, only a round shows a new address or an outage.
         let is_at_ease = self.invitations.is_empty() && situation.has_remote_neighbour();
         let has_lost = self.lost.is_some_and(|at| now < at + OFTEN_FOR);
-        if self.hurried.is_some_and(|until| now < until) {
+        if self.is_hurried(now) {
             (OFTEN, "our addresses or invitations are new")
         } else if is_at_ease && has_entrance(situation, evidence) {
             (RARELY, "a member here is reachable")
@@ -183,40 +205,80 @@ impl Lookups {
         }
     }
 
-    /// Those that have waited longest, of the absent members and of the invitations.
-    fn take_keys(&mut self, now: Instant, situation: &Situation<'_>) -> Vec<PeerId> {
+    fn note_absences(&mut self, now: Instant, situation: &Situation<'_>) {
         let members = situation.members.iter().copied();
         let absent = members.filter(|&it| it != situation.me && situation.neighbour(it).is_none());
+        let since = |member| self.absent.get(&member).copied().unwrap_or(now);
+        self.absent = absent.map(|member| (member, since(member))).collect();
+    }
+
+    /// Whether a member was looked up recently, for one that has been away so long.
+    fn can_wait(&self, key: &PeerId, now: Instant) -> bool {
+        let times = self.absent.get(key).zip(self.asked.get(key));
+        times.is_some_and(|(&since, &asked)| {
+            now < asked + ((now - since) / ABSENCE_PER_PAUSE).min(RARELY)
+        })
+    }
+
+    /// Those that have waited longest, of the absent members and of the invitations.
+    fn take_keys(&mut self, now: Instant, situation: &Situation<'_>) -> Vec<PeerId> {
         let kinds: [Vec<PeerId>; 2] = [
-            absent.chain(self.inviter).collect(),
+            self.absent.keys().copied().chain(self.inviter).collect(),
             self.invitations.iter().copied().collect(),
         ];
         self.asked
             .retain(|key, _| kinds.iter().any(|kind| kind.contains(key)));
+        // A frugal device asks only while it is cut off, so the absence may be its own.
+        let asks_all = self.is_hurried(now) || situation.config.frugal;
         let mut keys = Vec::new();
         for mut kind in kinds {
             kind.sort_by_key(|key| (self.asked.get(key).copied(), *key));
             kind.dedup();
-            keys.extend(kind.into_iter().take(KEYS_MAX));
+            // Without a neighbour on the internet, some question has to show us our own address.
+            let first = kind.first().filter(|_| !situation.has_remote_neighbour());
+            let is_due =
+                |key: &&PeerId| asks_all || first == Some(*key) || !self.can_wait(key, now);
+            keys.extend(kind.iter().filter(is_due).take(KEYS_MAX).copied());
         }
         self.asked.extend(keys.iter().map(|&key| (key, now)));
         keys
     }
 
-    /// The first round in a network publishes nothing, because it may find another address.
-    fn take_turn_to_publish(&mut self, now: Instant, situation: &Situation<'_>) -> bool {
-        let pause = match self.is_published {
-            true => REPUBLISH_EVERY,
-            false => PUBLISH_INTERVAL,
-        };
-        let is_due = self.has_answers == Some(true)
+    /// The invitations and the absent members that lack a fresh record of our listing. A removed
+    /// device is not among them, so it learns no later address.
+    fn take_readers(
+        &mut self,
+        now: Instant,
+        situation: &Situation<'_>,
+        evidence: &Evidence,
+    ) -> Vec<PeerId> {
+        // The first round in a network publishes nothing, because it may find another address.
+        let may_publish = self.has_answers == Some(true)
             && situation.listings.contains_key(&situation.me)
-            && self.published.is_none_or(|at| at + pause <= now);
-        if is_due {
-            self.published = Some(now);
-            self.is_published = true;
+            && self.published.is_none_or(|at| at + PUBLISH_INTERVAL <= now);
+        if !may_publish {
+            return Vec::new();
         }
-        is_due
+        let mut members = Vec::from_iter(self.absent.keys().copied());
+        if members.len() > READERS_MAX && !evidence.is_tested() {
+            let distance = |member: &PeerId| -> [u8; 32] {
+                std::array::from_fn(|at| member.0[at] ^ situation.me.0[at])
+            };
+            members.sort_by_cached_key(distance);
+            members.truncate(READERS_MAX);
+        }
+        self.written.retain(|_, at| now < *at + REPUBLISH_EVERY);
+        // The round for an inviter also carries our reply.
+        members.retain(|&member| Some(member) != self.inviter);
+        let waiting = self.invitations.iter().copied().chain(self.inviter);
+        let all = waiting.chain(members);
+        let due = all.filter(|reader| !self.written.contains_key(reader));
+        let readers = Vec::from_iter(due.take(KEYS_MAX));
+        for &reader in &readers {
+            self.written.insert(reader, now);
+            self.published = Some(now);
+        }
+        readers
     }
 }
 

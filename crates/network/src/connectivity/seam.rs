@@ -207,9 +207,9 @@ pub(crate) enum Action {
 pub(crate) struct Round {
     /// The keys of the members and invitations whose records are read.
     pub keys: Vec<PeerId>,
-    /// Whether our listing is published under our key.
-    pub publishes: bool,
-    /// Whether it is published under the key of our invitation.
+    /// The keys of those for whom our listing is published.
+    pub readers: Vec<PeerId>,
+    /// Whether it is published for our inviter, with the key of our invitation.
     pub replies: bool,
 }
 

@@ -54,11 +54,11 @@ fn ports_are_renewed_at_half_their_life_and_a_restart_of_the_router_is_noticed()
 }
 
 #[test]
-fn members_that_are_all_connected_only_publish_once_an_hour() {
+fn members_that_are_all_connected_leave_the_table_alone() {
     let mut world = club(&[Kind::Ordinary; 3]);
     world.run(10 * MINUTE);
     record(&mut world, 3 * HOUR);
-    assert_eq!(count(&world, 0, |it| matches!(it, Action::LookUp(_))), 3);
+    assert_eq!(count(&world, 0, |it| matches!(it, Action::LookUp(_))), 0);
     assert_eq!(count(&world, 0, |it| matches!(it, Action::Call(..))), 0);
 }
 
@@ -73,6 +73,21 @@ fn an_absent_member_is_looked_up_seldom_while_it_can_get_in_by_itself() {
     };
     assert!((4..=5).contains(&rounds(Kind::Mapping)));
     assert!((70..=81).contains(&rounds(Kind::Ordinary)));
+}
+
+#[test]
+fn a_member_that_stays_away_is_looked_up_ever_less_often_and_is_still_found() {
+    let mut world = club(&[Kind::Ordinary; 3]);
+    world.switch(2, false);
+    world.skip(72 * HOUR);
+    world.run(10 * MINUTE);
+    record(&mut world, HOUR);
+    let reads = |it: &Action| matches!(it, Action::LookUp(round) if !round.keys.is_empty());
+    assert!((3..=4).contains(&count(&world, 1, reads)));
+    world.internet.renumber(2);
+    world.switch(2, true);
+    world.run(17 * MINUTE);
+    assert_eq!(world.strangers(), []);
 }
 
 #[test]

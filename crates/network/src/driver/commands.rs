@@ -72,7 +72,7 @@ impl Driver {
                 self.steer(Instant::now());
             }
             Command::Reply { inviter, ticket } => {
-                self.lookups.ticket = Some(*ticket);
+                self.lookups.invitation = Some((inviter, *ticket));
                 self.steer_after(Event::Invited { by: inviter });
             }
             Command::Relay(limits) => self.config.relay = limits,

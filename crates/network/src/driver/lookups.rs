@@ -4,28 +4,29 @@ use super::Driver;
 use crate::{
     address_book::SignedListing,
     connectivity::{Event, Round},
-    lookup::{Client, Report, Visit},
+    handle::Shared,
+    lookup::{Client, Report, Secret, Visit},
 };
-use n0_mainline::SigningKey;
 use pocketmesh_types::PeerId;
-use std::collections::BTreeMap;
+use pocketmesh_wire::Key;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The keys of records, and the task that reads and writes them.
 pub(super) struct Lookups {
     pub(super) client: Client,
-    device: SigningKey,
-    /// The secret of the invitation with which this device asks to be let in.
-    pub(super) ticket: Option<SigningKey>,
+    device: Key,
+    /// Who has invited this device, and the secret with which it asks to be let in.
+    pub(super) invitation: Option<(PeerId, Key)>,
     /// The last listing of a stranger under each key. One that has not changed is not dialled anew.
     replies: BTreeMap<PeerId, SignedListing>,
 }
 
 impl Lookups {
-    pub(super) fn new(seed: &[u8; 32]) -> Self {
+    pub(super) fn new(seed: &[u8; 32], shared: Arc<Shared>) -> Self {
         Self {
-            client: Client::start(),
-            device: SigningKey::from_bytes(seed),
-            ticket: None,
+            client: Client::start(shared),
+            device: Key::from_seed(seed),
+            invitation: None,
             replies: BTreeMap::new(),
         }
     }
@@ -42,18 +43,34 @@ impl Driver {
         if !round.keys.is_empty() {
             lookups.replies.retain(|key, _| is_wanted(key));
         }
-        let device = round.publishes.then_some(&lookups.device);
-        let ticket = lookups.ticket.as_ref().filter(|_| round.replies);
+        let mesh = &settings.mesh;
+        let mut reads = Vec::new();
+        let mut writes = Vec::new();
+        for writer in &round.keys {
+            reads.extend(Secret::by(writer, &lookups.device, mesh).map(|it| (*writer, it)));
+        }
+        for reader in &round.readers {
+            writes.extend(Secret::to(reader, &lookups.device, mesh));
+        }
+        // The inviter knows this device only by its invitation.
+        if let Some((inviter, ticket)) = &lookups.invitation {
+            if round.keys.contains(inviter) {
+                reads.extend(Secret::by(inviter, ticket, mesh).map(|it| (*inviter, it)));
+            }
+            if round.replies {
+                writes.extend(Secret::to(inviter, ticket, mesh));
+            }
+        }
         let book = self.shared.book.lock();
         lookups.client.visit(Visit {
             own: book
                 .signed()
                 .find(|it| it.peer() == self.shared.me)
                 .cloned(),
-            signers: device.into_iter().chain(ticket).cloned().collect(),
+            reads,
+            writes,
             is_last: self.config.frugal,
-            round,
-            settings,
+            nodes: settings.nodes,
         });
     }
 

@@ -153,7 +153,7 @@ impl Driver {
             partners: Vec::new(),
             connectivity: Connectivity::default(),
             router: Router::start(blake3::derive_key("pocketmesh pcp nonce 1", &*config.seed)),
-            lookups: Lookups::new(&config.seed),
+            lookups: Lookups::new(&config.seed, Arc::clone(&shared)),
             key: identity::keypair(std::mem::take(&mut config.seed)),
             listeners: Listeners::new(wildcards),
             circuits: VecDeque::new(),

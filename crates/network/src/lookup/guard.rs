@@ -1,7 +1,7 @@
-//! Screens what the nodes of the hash table send. They are strangers, and the library would ask
-//! any address that one of them names, also inside our own network.
+//! Screens and counts what the nodes of the hash table send. They are strangers, and the library
+//! would ask any address that one of them names, also inside our own network.
 
-use crate::is_public;
+use crate::{is_public, traffic::Meters};
 use n0_mainline::DatagramHook;
 use pocketmesh_types::Bytes;
 use serde::Deserialize;
@@ -16,12 +16,16 @@ use std::{
 /// An id, an address and a port. Source: BEP 5.
 const NODE_BYTES: usize = 26;
 const ID_BYTES: usize = 20;
+/// What is counted as sent for each answer, because the library shows only what arrives. A question
+/// has about 150 bytes. *Guess*: half of all questions go to nodes that are gone.
+const SENT_BYTES_PER_ANSWER: usize = 300;
 
 #[derive(Clone)]
 pub(super) struct Guard {
     /// Whether the owner has named only private nodes, so that the whole table is a private one.
     is_private: bool,
     answers: Arc<AtomicU64>,
+    meters: Arc<Meters>,
 }
 
 /// The parts of a message that name addresses.
@@ -40,11 +44,12 @@ struct Response {
 }
 
 impl Guard {
-    pub(super) fn new(named: &[SocketAddrV4]) -> Self {
+    pub(super) fn new(named: &[SocketAddrV4], meters: Arc<Meters>) -> Self {
         let is_private = |node: &SocketAddrV4| !is_public((*node.ip()).into());
         Self {
             is_private: !named.is_empty() && named.iter().all(is_private),
             answers: Arc::default(),
+            meters,
         }
     }
 
@@ -53,11 +58,20 @@ impl Guard {
         self.answers.load(Ordering::Relaxed)
     }
 
+    pub(super) fn count_sent(&self, bytes: usize) {
+        self.meters.upload.count(bytes as u64, self.is_private);
+    }
+
     pub(super) fn hook(&self) -> DatagramHook {
         let guard = self.clone();
         DatagramHook::new(move |packet, _| {
             let passes = guard.passes(packet);
-            guard.answers.fetch_add(passes.into(), Ordering::Relaxed);
+            let received = packet.len() as u64;
+            guard.meters.download.count(received, guard.is_private);
+            if passes {
+                guard.answers.fetch_add(1, Ordering::Relaxed);
+                guard.count_sent(SENT_BYTES_PER_ANSWER);
+            }
             !passes
         })
     }
@@ -98,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_node_cannot_send_us_into_our_own_network() {
-        let guard = Guard::new(&["11.0.0.9:6881".parse().unwrap()]);
+        let guard = Guard::new(&["11.0.0.9:6881".parse().unwrap()], Arc::default());
         let public = [11, 0, 0, 1];
         assert!(guard.passes(&answer(public, public)));
         for inside in [[192, 168, 1, 1], [127, 0, 0, 1], [169, 254, 0, 9]] {
@@ -111,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_table_that_the_owner_has_named_may_be_private() {
-        let guard = Guard::new(&["10.0.0.9:6881".parse().unwrap()]);
+        let guard = Guard::new(&["10.0.0.9:6881".parse().unwrap()], Arc::default());
         assert!(guard.passes(&answer([10, 0, 0, 2], [10, 0, 0, 3])));
     }
 }

@@ -62,6 +62,15 @@ impl Pacer {
         self.0.lock().exempt
     }
 
+    /// Counts bytes that have passed outside any stream, and so could not wait for a turn.
+    pub(crate) fn count(&self, bytes: u64, is_at_home: bool) {
+        let mut state = self.0.lock();
+        state.total += bytes;
+        if is_at_home {
+            state.exempt += bytes;
+        }
+    }
+
     /// Whether the limit has lately held a stream back.
     pub(crate) fn is_limiting(&self) -> bool {
         let delayed_at = self.0.lock().delayed_at;

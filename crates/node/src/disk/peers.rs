@@ -4,13 +4,20 @@
 
 use crate::home::{Home, layout};
 use pocketmesh_io::{OnDamage, StateFile, spawn_blocking};
-use pocketmesh_network::{Handle, Multiaddr, SignedListing};
-use pocketmesh_store::{Index, index::Tree};
+use pocketmesh_network::{Handle, KnownNodes, Multiaddr, SignedListing};
+use pocketmesh_store::{
+    Index,
+    index::{Tree, UseError},
+};
 use pocketmesh_types::PeerId;
+use pocketmesh_wire::cbor;
 use std::sync::Arc;
 
 /// The name of their tree in the index.
 pub const TREE: &str = "peers";
+/// The tree with the nodes of the lookup, and their key in it.
+const LOOKUP_TREE: &str = "lookup";
+const NODES: &[u8] = b"nodes";
 /// The most peers that are saved: as many as a start dials.
 const SAVED_MAX: usize = 64;
 
@@ -37,18 +44,35 @@ fn parse(key: &[u8], value: &[u8]) -> Option<(PeerId, Vec<Multiaddr>)> {
     ))
 }
 
-/// Replaces the saved peers with those that are known now, most useful first.
+/// Loads the saved nodes of the lookup.
+pub fn load_nodes(index: &Index) -> Option<KnownNodes> {
+    let bytes = index.tree(LOOKUP_TREE).ok()?.get(NODES).ok()??;
+    cbor::decode(&bytes, bytes.len()).ok()
+}
+
+fn save_nodes(index: &Index, nodes: &KnownNodes) -> Result<(), UseError> {
+    if *nodes == KnownNodes::default() || load_nodes(index).as_ref() == Some(nodes) {
+        return Ok(());
+    }
+    index.tree(LOOKUP_TREE)?.put(NODES, &cbor::encode(nodes))?;
+    index.flush()
+}
+
+/// Replaces the saved peers with those that are known now, most useful first, and the nodes of the
+/// lookup too.
 pub async fn save(network: Handle, index: Arc<Index>) {
     let Ok(known) = network.known_addresses().await else {
         return;
     };
-    if known.is_empty() {
+    let nodes = network.known_nodes();
+    if known.is_empty() && nodes == KnownNodes::default() {
         return;
     }
     let saved = spawn_blocking(move || {
+        save_nodes(&index, &nodes)?;
         let tree = index.tree(TREE)?;
         // An idle device should not write to its disk.
-        if load(&tree).iter().eq(known.iter().take(SAVED_MAX)) {
+        if known.is_empty() || load(&tree).iter().eq(known.iter().take(SAVED_MAX)) {
             return Ok(());
         }
         tree.clear()?;

@@ -607,17 +607,17 @@ fn is_cut_off(text: &str) -> bool {
         && (text.len().is_multiple_of(SECTOR_BYTES) || last_line.starts_with('#'))
 }
 
-/// Checks a network's name.
-/// Those of Transmission, libtorrent and BitTorrent.
+/// Those of Transmission, libtorrent and Pkarr. Source: the defaults of `n0-mainline`.
 fn lookup_nodes() -> Vec<String> {
     let nodes = [
         "dht.transmissionbt.com:6881",
         "dht.libtorrent.org:25401",
-        "router.bittorrent.com:6881",
+        "relay.pkarr.org:6881",
     ];
     nodes.map(String::from).into()
 }
 
+/// Checks a network's name.
 pub(super) fn check_network(name: &str) -> Result<(), ConfigError> {
     check_network_name(name).map_err(|_| ConfigError::Network(excerpt(name, 64)))
 }

@@ -61,10 +61,16 @@ pub fn card(peer: &Peer, config: &Config, network: &Handle, has_exit: bool) -> C
 /// How this device uses the lookup outside its mesh, if its owner has switched that on.
 pub fn lookup(peer: &Peer, config: &Config) -> Option<Lookup> {
     let membership = peer.membership().filter(|_| config.lookup)?;
-    let vacancies = membership.roll().vacancies();
-    let open = vacancies.filter(|it| membership.is_officer() && it.expires >= wall());
+    let roll = membership.roll();
+    // A newcomer writes its reply only for the device that has invited it.
+    let is_own = |ticket| {
+        let signer = roll.invitation(ticket).map(|it| it.signer);
+        signer == Some(peer.me()) || (signer == Some(roll.mesh()) && membership.is_founder())
+    };
+    let vacancies = roll.vacancies();
+    let open = vacancies.filter(|it| is_own(it.ticket) && it.expires >= wall());
     Some(Lookup {
-        mesh: membership.roll().mesh(),
+        mesh: roll.mesh(),
         nodes: config.lookup_nodes.clone(),
         invitations: open.map(|it| it.ticket).collect(),
     })

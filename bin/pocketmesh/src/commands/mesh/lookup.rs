@@ -6,9 +6,8 @@ use crate::outcome::Error;
 use crate::ui::question;
 
 const OFFER: &str = "Members in different homes can find each other through BitTorrent's public \
-    directory, where each leaves its addresses, encrypted. Strangers there see a device's id, its \
-    internet address and when it is on, but no names, files or jobs. A removed member can still read \
-    the addresses.";
+    directory, where each leaves its addresses, encrypted. Strangers there see a device's internet \
+    address and when it is on, but no names, files or jobs.";
 
 /// What `join` says if the mesh uses it, and `mesh create` unless it has just asked.
 pub const IN_USE: &str = "it leaves its addresses, encrypted, in BitTorrent's public directory, so \

@@ -1,4 +1,5 @@
-//! Random months of a club. After each change, the members have two minutes to meet.
+//! Random months of a club. After each change, the members have two minutes to meet, or more if
+//! they have long been apart.
 //!
 //! `MONTHS=1000 cargo test --release -p pocketmesh-network --lib months` runs that many. `FIRST` sets the
 //! first seed.
@@ -14,6 +15,9 @@ use std::time::Duration;
 const MET_WITHIN: Duration = Duration::from_secs(120);
 /// A phone that has long been cut off looks and dials every four minutes.
 const PHONE_WITHIN: Duration = Duration::from_secs(360);
+/// A member that has been away for longer is looked up less often, down to this pause.
+const LONG_ABSENCE: Duration = Duration::from_secs(3 * 3600);
+const PAUSE_MAX: Duration = Duration::from_secs(900);
 const KINDS: [Kind; 6] = [
     Kind::Ordinary,
     Kind::Ordinary,
@@ -167,6 +171,17 @@ impl Month {
                 .any(|it| self.world.are_connected(one, it) && self.world.are_connected(it, other))
     }
 
+    /// The pairs of PCs that could have met, and have not.
+    fn apart(&self) -> Vec<(usize, usize)> {
+        let mut apart = self.world.strangers();
+        apart.retain(|&(one, other)| self.can_learn(one, other));
+        apart
+    }
+
+    fn is_long_apart(&self, (one, other): (usize, usize)) -> bool {
+        self.world.time_apart(one, other) > LONG_ABSENCE
+    }
+
     fn is_phone_left_out(&self) -> bool {
         let (world, phone) = (&self.world, self.homes.len() - 1);
         let has_way = |pc| world.is_on(pc) && world.allows(phone, pc) && self.can_learn(phone, pc);
@@ -189,13 +204,21 @@ impl Month {
                 self.change();
             }
             self.world.run(MET_WITHIN);
-            let mut apart = self.world.strangers();
-            apart.retain(|&(one, other)| self.can_learn(one, other));
+            let mut apart = self.apart();
+            if !apart.is_empty() && apart.iter().all(|&pair| self.is_long_apart(pair)) {
+                self.world.run(PAUSE_MAX);
+                apart = self.apart();
+            }
             if !apart.is_empty() {
                 return Err(format!("{apart:?} have not met"));
             }
             if self.is_phone_left_out() {
                 self.world.run(PHONE_WITHIN - MET_WITHIN);
+                let phone = self.homes.len() - 1;
+                if self.is_phone_left_out() && (0..phone).any(|pc| self.is_long_apart((pc, phone)))
+                {
+                    self.world.run(PAUSE_MAX);
+                }
                 if self.is_phone_left_out() {
                     return Err("the phone has met nobody".into());
                 }

@@ -63,7 +63,10 @@ pub struct World {
     has_lookup: bool,
     now: Instant,
     serial: u64,
-    table: BTreeMap<PeerId, (u64, Listing, Instant)>,
+    /// By the writer and the reader.
+    table: BTreeMap<(PeerId, PeerId), (u64, Listing, Instant)>,
+    /// When each pair of devices was last connected, or else introduced.
+    together: BTreeMap<(usize, usize), Instant>,
 }
 
 fn id(device: usize) -> PeerId {
@@ -80,6 +83,7 @@ impl World {
             now: Instant::now(),
             serial: 0,
             table: BTreeMap::new(),
+            together: BTreeMap::new(),
         }
     }
 
@@ -123,6 +127,7 @@ impl World {
             .flat_map(|from| all.clone().map(move |to| (from, to)))
         {
             self.send_listings(from, to, &[id(from)]);
+            self.together.insert((from, to), self.now);
         }
     }
 
@@ -173,6 +178,10 @@ impl World {
     pub fn are_connected(&self, one: usize, other: usize) -> bool {
         let link = self.devices[one].links.get(&other);
         link.is_some_and(|it| it.closes.is_none())
+    }
+
+    pub fn time_apart(&self, one: usize, other: usize) -> Duration {
+        self.now - self.together[&(one, other)]
     }
 
     /// The pairs of PCs that the routers allow to connect, and that are not connected.
@@ -230,7 +239,9 @@ impl World {
                 && self.allows(at, other)
                 && self.are_connected(other, at);
             let link = self.devices[at].links.get_mut(&other).unwrap();
-            if !works {
+            if works {
+                self.together.insert((at, other), self.now);
+            } else {
                 link.closes.get_or_insert(self.now + SILENCE_NOTICED);
             }
             if link.closes.is_some_and(|it| it <= self.now) {
@@ -428,20 +439,20 @@ impl World {
         for &key in round.keys.iter().filter(|_| has_answers) {
             let record = self
                 .table
-                .get(&key)
+                .get(&(key, id(at)))
                 .filter(|it| self.now < it.2 + RECORD_LIFE);
             if let Some((serial, listing, _)) = record.cloned() {
                 self.hear(at, key, key, serial, listing);
             }
         }
         let device = &self.devices[at];
-        if round.publishes && has_answers {
+        for &reader in round.readers.iter().filter(|_| has_answers) {
             let record = (
                 device.serials[&id(at)],
                 device.listings[&id(at)].clone(),
                 self.now,
             );
-            self.table.insert(id(at), record);
+            self.table.insert((id(at), reader), record);
         }
         let outer_ip = match self.internet.outer_ip(router) {
             IpAddr::V4(ip) if has_answers => Some(ip),
@@ -450,7 +461,7 @@ impl World {
         let outcome = Outcome {
             has_answers,
             outer_ip,
-            is_unpublished: round.publishes && !has_answers,
+            is_unpublished: !round.readers.is_empty() && !has_answers,
         };
         self.note(at, Event::LookedUp(outcome));
     }

@@ -75,6 +75,9 @@ pub(crate) struct Answers {
     refusals: HashMap<Multiaddr, Exclusion>,
     /// The last refusal that the driver has believed, unless a member has let us in since.
     pub(crate) exclusion: Option<Exclusion>,
+    /// Whether the last member that has answered said that this peer is removed. Unlike `exclusion`,
+    /// no stranger can cause it.
+    pub(crate) is_removed: bool,
     told_of_removal: Option<Instant>,
 }
 
@@ -179,6 +182,9 @@ impl Door {
         self.answers
             .lock()
             .note(address, answer.as_ref().err().copied());
+        if self.owner(&peer).is_some() {
+            self.answers.lock().is_removed = answer == Err(Exclusion::Removed);
+        }
         let pass = answer.map_err(Shut::ByPeer)?;
         Ok(self.knock(peer, pass).await?.map_err(|_| Shut::ByUs)?)
     }

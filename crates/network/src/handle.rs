@@ -300,6 +300,11 @@ impl Handle {
         self.shared.door.answers.lock().exclusion
     }
 
+    /// Whether the last member that this peer has dialled said that it is removed from the mesh.
+    pub fn is_removed(&self) -> bool {
+        self.shared.door.answers.lock().is_removed
+    }
+
     /// Names the members of a closed mesh. Connections with all others end. Never waits.
     pub fn set_members(&self, members: Members) {
         self.shared.door.members.send_replace(Some(members));

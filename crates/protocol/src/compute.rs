@@ -349,6 +349,8 @@ impl State {
             Message::ProbeReply(_) => {}
             // Provisional output decides nothing, so only the driver reads it.
             Message::Piece(_) | Message::NativeProgress(_) => {}
+            // Only the driver knows what it keeps for a borrower.
+            Message::NativeForget(_) => {}
             Message::Closing(closing) => self.bidding.on_closing(context, from, &closing),
             Message::Lease(lease) => {
                 self.on_lease(context, from, is_member, LeaseId(message.id), lease);

@@ -24,8 +24,8 @@ pub use lease::{
 pub use membership::{Card, MeshDigest, MeshSightings, MeshStatements, Sighting, Turn};
 pub use meter::Bill;
 pub use native::{
-    HeldTask, NativeConsent, NativeLease, NativeOffer, NativeProgress, NativeReport, NativeStop,
-    NativeTerms, Recall, TaskProgress,
+    HeldTask, NativeConsent, NativeForget, NativeLease, NativeOffer, NativeProgress, NativeReport,
+    NativeStop, NativeTerms, Recall, TaskProgress,
 };
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
@@ -203,6 +203,8 @@ messages! {
     NativeStop, "native-stop", sealed: false, max: limits::BID_BYTES_MAX;
     /// What native tasks have written and used so far.
     NativeProgress, "native-progress", sealed: false, max: 4 * limits::MESSAGE_BYTES_TARGET;
+    /// A borrower asks its lender to delete its data.
+    NativeForget, "native-forget", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 impl Kind {

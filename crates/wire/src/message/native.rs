@@ -42,6 +42,16 @@ impl Check for NativeStop {
     }
 }
 
+/// A borrower asks its lender to delete all that it keeps for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NativeForget {}
+
+impl Check for NativeForget {
+    fn check(&self) -> Result<(), BoundError> {
+        Ok(())
+    }
+}
+
 /// News of running tasks. It binds nobody, and decides nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NativeProgress {

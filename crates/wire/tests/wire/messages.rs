@@ -13,10 +13,10 @@ use pocketmesh_wire::{
         Assign, Assigned, Bid, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply, FleetJoin,
         FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport, MeshDigest,
-        MeshSightings, MeshStatements, NativeConsent, NativeLease, NativeOffer, NativeProgress,
-        NativeReport, NativeStop, NativeTerms, NoBid, Offer, OfferClosed, Piece, Pricing, Probe,
-        ProbeReply, Quote, Recall, ReturnReason, ReturnTasks, Reveal, Sighting, Standing,
-        TaskProgress, Turn, Verdicts, Void, verdict::commitment,
+        MeshSightings, MeshStatements, NativeConsent, NativeForget, NativeLease, NativeOffer,
+        NativeProgress, NativeReport, NativeStop, NativeTerms, NoBid, Offer, OfferClosed, Piece,
+        Pricing, Probe, ProbeReply, Quote, Recall, ReturnReason, ReturnTasks, Reveal, Sighting,
+        Standing, TaskProgress, Turn, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -382,6 +382,7 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
             tasks: vec![(lease, 7, progress())],
         }
         .into(),
+        NativeForget {}.into(),
     ]
 }
 

@@ -7,7 +7,8 @@ use pocketmesh_types::{Checkpoint, Output, PeerId, Price, UnixTime};
 use pocketmesh_wire::{
     Message,
     message::{
-        HeldTask, Inquiry, NativeOffer, NativeReport, NativeStop, NativeTerms, Quote, Recall,
+        HeldTask, Inquiry, NativeForget, NativeOffer, NativeReport, NativeStop, NativeTerms, Quote,
+        Recall,
     },
 };
 
@@ -43,6 +44,7 @@ pub fn message(
             speed: rng.arbitrary()?,
         }
         .into(),
+        (2, _) if rng.ratio(1, 8)? => NativeForget {}.into(),
         (2, _) => {
             let terms = NativeTerms {
                 is_loan: rng.ratio(7, 8)?,

@@ -146,6 +146,10 @@ pub struct RecordSnapshot {
     pub keep: String,
     /// The seconds by which local time is ahead of UTC.
     pub utc_offset: i32,
+    /// The number of lines that come before the rows. Each has the path of a database that has
+    /// changed and is valid, so that its earlier contents are no reason for a hold.
+    #[serde(default)]
+    pub databases: usize,
     /// The number of further lines.
     pub rows: usize,
     /// The series that it continues. The default is that of the last run of this source.

@@ -11,13 +11,16 @@ mod plan;
 mod reader;
 mod record;
 mod removals;
+mod rest;
 mod seen;
 mod send;
+mod sqlite;
 mod tree;
 mod walk;
 
 pub use options::{Folders, Mode, Options};
 pub use patterns::Patterns;
+pub use rest::REST;
 pub(crate) use tree::Root;
 
 use crate::{
@@ -41,6 +44,7 @@ use std::{
     fs,
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
+    time::Duration,
 };
 use tree::{Item, State, Tree};
 use walk::Walker;
@@ -60,6 +64,12 @@ pub struct Run {
     held_file: PathBuf,
     /// Unlike doubts, they are no reason to ask.
     warnings: Vec<String>,
+    /// What is lost although no file is unread.
+    losses: Vec<String>,
+    rest: Duration,
+    scratch: PathBuf,
+    /// The databases whose new contents are valid.
+    valid: Vec<String>,
 }
 
 impl Run {
@@ -78,6 +88,7 @@ impl Run {
         };
         let seen = Seen::load(&folders.seen, &root.place, settings.checksum);
         let held_file = folders.held_file(&root.top);
+        let scratch = folders.seen.clone();
         let walker = Walker {
             patterns: Patterns::new(&settings.exclude_from, &settings.exclude, &root.place)?,
             root,
@@ -90,7 +101,14 @@ impl Run {
         if mode == Mode::Backup {
             tree.check_source()?;
         }
-        let (warnings, tree) = blocking(move || (note_omissions(&mut tree, mode), tree)).await;
+        let (losses, tree) = blocking(move || (note_omissions(&mut tree), tree)).await;
+        let mut warnings = Vec::new();
+        if mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
+            let source = tree.root.place.display();
+            warnings.push(format!(
+                "{source} has no files, or the patterns exclude all"
+            ));
+        }
         let mut run = Self {
             plan: Plan::new(store, tree, seen, mode, previous.as_ref()).await?,
             settings,
@@ -99,6 +117,10 @@ impl Run {
             previous,
             held_file,
             warnings,
+            losses,
+            rest: options.rest,
+            scratch,
+            valid: Vec::new(),
         };
         if let Some(other) = namesake.filter(|_| mode == Mode::Backup) {
             let SnapshotSource { source, path } = &run.source;
@@ -124,7 +146,10 @@ impl Run {
             ..
         } = &mut self.plan;
         let empty = removals::unmounted(&tree.root.place).filter(|_| !removals.gone.is_empty());
-        if delete && empty.is_some() {
+        // An empty snapshot would be what `get` gives from now on.
+        let had_files = *mode == Mode::Backup
+            && (removals.gone.iter()).any(|it| it.is_own && is_file(&it.path));
+        if (delete || had_files) && empty.is_some() {
             return Err(Usage::EmptySource.into());
         }
         doubts.extend(empty);
@@ -233,7 +258,7 @@ impl Run {
             unchanged: files()
                 .filter(|it| matches!(it.state, State::Stored(_)))
                 .count() as u64,
-            problems: tree.problems().collect(),
+            problems: tree.problems().chain(self.losses.clone()).collect(),
             replaced: planned("replace"),
             removed: planned("remove"),
             warnings: [&self.plan.doubts[..], &self.warnings].concat(),
@@ -289,11 +314,12 @@ impl Run {
                 _ => None,
             }));
         if let Some(request) = request {
-            let snapshot = record::send(store, request, items).await?;
+            let snapshot = record::send(store, request, &self.valid, items).await?;
             tracing::debug!(snapshot.id, "recorded the snapshot");
             // No snapshot has the files that it names, so later runs spare them anyway.
             let _ = fs::remove_file(self.held_file);
-            if let lost @ 1.. = snapshot.unread.saturating_sub(report.problems.len() as u64) {
+            let unread = report.problems.len() - self.losses.len();
+            if let lost @ 1.. = snapshot.unread.saturating_sub(unread as u64) {
                 let files = count(lost, "file");
                 report.problems.push(format!(
                     "another command has taken {files} back during the run"
@@ -319,10 +345,13 @@ impl Run {
             progress,
             databases: BTreeSet::new(),
             settled: BTreeSet::new(),
+            valid: &mut self.valid,
+            rest: self.rest,
+            scratch: &self.scratch,
         };
         sender.send_all().await?;
         if sender.plan.mode == Mode::Backup && is_in_use {
-            self.warnings.extend(again::catch_up(&mut sender).await?);
+            again::catch_up(&mut sender).await?;
             // A file that is its own source is reported as unread.
             if !self.plan.tree.root.is_file() || self.plan.tree.problems().next().is_none() {
                 self.plan.tree.check_source()?;
@@ -362,6 +391,7 @@ impl Run {
             keep: self.keep().to_string(),
             utc_offset: self.utc_offset,
             rows: 0,
+            databases: 0,
             series: self.series().map(String::from),
             view,
         }))
@@ -384,29 +414,24 @@ async fn predecessors(
     Ok((previous, namesake.map(|it| it.source.clone())))
 }
 
-/// Notes what a run does not store of the things in its source, and returns the warnings. It blocks.
-fn note_omissions(tree: &mut Tree, mode: Mode) -> Vec<String> {
+/// Notes the links whose files a run does not store, and returns what a person would miss. It blocks.
+fn note_omissions(tree: &mut Tree) -> Vec<String> {
     let links = links::to_other_folders(tree);
-    let source = tree.root.place.display();
-    let mut warnings = Vec::new();
+    let mut losses = Vec::new();
     if !links.is_empty() && links::are_all(tree) {
-        warnings.push(format!(
+        let source = tree.root.place.display();
+        losses.push(format!(
             "{source} has only links, and none of their files is stored"
-        ));
-    } else if mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
-        warnings.push(format!(
-            "{source} has no files, or the patterns exclude all"
         ));
     }
     tree.notes.extend(links);
     let lacking = tree.items.iter().filter(|it| it.lacks_attributes);
-    tree.notes
-        .extend(paths::some(lacking.map(|it| &*it.path)).map(|files| {
-        format!(
-            "some extended attributes of {files} are not stored: a file has room for 4 KiB of them"
-        )
-    }));
-    warnings
+    if let Some(files) = paths::some(lacking.map(|it| &*it.path)) {
+        losses.push(format!(
+            "some extended attributes of {files}: a file has room for 4 KiB of them"
+        ));
+    }
+    losses
 }
 
 /// Removes any number of stored paths.

@@ -14,7 +14,7 @@ use crate::{
     paths::{self, Kind},
 };
 use pocketmesh_api::storage::RESUMABLE_BYTES;
-use std::{cmp::Ordering, collections::BTreeSet, mem};
+use std::{cmp::Ordering, collections::BTreeSet};
 
 /// Some folders never rest.
 const PASSES: usize = 2;
@@ -23,32 +23,23 @@ const PASSES_MAX: usize = 5;
 const REPOSITORY_PASSES: usize = 5;
 const OTHER_DISK: &str = "its disk was unmounted or replaced during the run";
 const BUSY_REPOSITORY: &str = "the git repository changed whenever it was read, and may be broken";
+const MOVING: &str = "it moved whenever it was read";
 
-/// Returns a warning if files may be missing.
-pub async fn catch_up(sender: &mut Sender<'_>) -> Result<Option<String>> {
+pub async fn catch_up(sender: &mut Sender<'_>) -> Result<()> {
     let top = sender.plan.tree.root.top.clone();
     let mut changed = Vec::new();
-    let mut before = Vec::new();
     for number in 1..=PASSES_MAX {
-        before = mem::replace(&mut changed, pass(sender, &top).await?);
+        changed = pass(sender, &top).await?;
         tracing::debug!(number, changed = changed.len(), "read the source again");
         if (changed.is_empty() || number >= PASSES) && !sender.plan.tree.has_lost_track {
             break;
         }
     }
-    let tree = &sender.plan.tree;
-    let is_busy = |path: &&String| {
-        before.binary_search(path).is_ok() && tree.get(path).is_some_and(Item::is_stored_file)
-    };
-    if let Some(files) = paths::some(changed.iter().filter(is_busy).map(String::as_str)) {
-        sender.report.notes.push(format!(
-            "{files} kept changing, and may be stored in the middle of a write; a program's \
-             dump, made with --before, is safer"
-        ));
+    let tree = &mut sender.plan.tree;
+    for folder in moving_folders(tree) {
+        let at = tree.insert(&folder, Stat::default());
+        tree.items[at].fail(MOVING);
     }
-    let warning = moving_folder(tree).map(|place| {
-        format!("{place} moved whenever it was read, so the snapshot may lack files of it")
-    });
     let folders = changed
         .iter()
         .flat_map(|it| paths::folders_of(it).chain([""]));
@@ -56,19 +47,20 @@ pub async fn catch_up(sender: &mut Sender<'_>) -> Result<Option<String>> {
     for repository in repositories {
         settle(sender, repository).await?;
     }
-    Ok(warning)
+    Ok(())
 }
 
-/// A folder that has vanished with files which the last pass wanted to read.
-fn moving_folder(tree: &Tree) -> Option<String> {
+/// The folders that have vanished with files which the last pass wanted to read.
+fn moving_folders(tree: &Tree) -> BTreeSet<String> {
     let gone = tree
         .items
         .iter()
         .filter(|it| matches!(it.state, State::Gone));
-    let mut folders = gone.filter_map(|it| Some(tree.root.place_of(&it.path).parent()?.to_owned()));
+    let folders = gone.filter_map(|it| paths::folders_of(&it.path).last());
     folders
-        .find(|it| !it.exists())
-        .map(|it| it.display().to_string())
+        .filter(|it| it.len() > tree.root.top.len() && !tree.root.place_of(it).exists())
+        .map(String::from)
+        .collect()
 }
 
 /// Git knows its folder by these three names, whatever it is called.
@@ -140,13 +132,12 @@ async fn pass(sender: &mut Sender<'_>, folder: &str) -> Result<Vec<String>> {
     Ok(changed)
 }
 
-/// A version that was read whole is better than none. A database needs the logs of its moment.
+/// A version that was read whole is better than none.
 fn keep_earlier(sender: &mut Sender<'_>, earlier: Vec<Version>) {
     let tree = &mut sender.plan.tree;
     for Version { path, stat, etag } in earlier {
         if let Ok(at) = tree.search(&path)
             && tree.items[at].problem().is_some()
-            && !is_of_database(&sender.settled, &path)
         {
             tree.items[at].stat = stat;
             tree.items[at].state = State::Stored(etag);

@@ -1,30 +1,36 @@
-//! Stores an SQLite database and its logs as of one moment. specs/protocol/backups.md §1.
+//! Stores an SQLite database as one file, without its logs. specs/protocol/backups.md §1.
 //!
-//! They fit together if the database is untouched from before it is read until after its logs are.
+//! One that may be in use is copied on this machine first, so the keepers get no failed attempt.
 
 use super::{
     Mode,
+    reader::Reader,
+    rest,
     send::Sender,
-    tree::{Item, State, Tree},
+    sqlite::{self, Attempt, Duplicate},
+    tree::{State, Tree},
 };
 use crate::{
-    Result,
-    contents::Stat,
-    paths::{self, Kind, LOG_SUFFIXES},
+    Error, FileError, Result,
+    paths::{self, LOG_SUFFIXES},
 };
-use std::{fs::File, io::Read};
+use pocketmesh_io::blocking;
+use std::{io, path::Path, time::Duration};
+use tokio::time::sleep;
 
-pub const MAGIC: &[u8; 16] = b"SQLite format 3\0";
-const ATTEMPTS: usize = 3;
-const BUSY: &str = "the database changed whenever it was read; close it, or store a dump that \
-    `storage backup --before` makes";
-const LOG_LEFT_OUT: &str = "it has a part of its database, but is excluded or outside the source";
+/// A database that nobody has written for so long is not worth the room of a copy. *Guess*.
+const IDLE: Duration = Duration::from_secs(10 * 60);
+/// How long each attempt waits for a lock. The first is short, because a browser has dozens of
+/// databases, and never releases them.
+const PATIENCE: [Duration; 3] = [
+    Duration::from_millis(200),
+    Duration::from_secs(2),
+    Duration::from_secs(10),
+];
 
 fn is_database(tree: &Tree, path: &str) -> bool {
-    let mut start = [0; MAGIC.len()];
-    let mut read = || File::open(tree.root.place_of(path))?.read_exact(&mut start);
-    let is_file = |item: &Item| item.stat.kind() == Some(Kind::File);
-    tree.get(path).is_some_and(is_file) && read().is_ok() && start == *MAGIC
+    tree.get(path).is_some_and(|item| item.problem().is_none())
+        && Reader::open(&tree.root.place_of(path)).is_ok_and(|it| sqlite::is_database(&it))
 }
 
 /// Whether a stored path that the tree lacks was the log of one of its databases.
@@ -39,87 +45,96 @@ pub fn with_logs(tree: &Tree) -> impl Iterator<Item = String> {
     named.filter(|it| is_database(tree, it)).map(String::from)
 }
 
-/// Sends again what has changed, or marks the database and its logs as unread.
+/// Leaves a database stored, unread or gone, and its logs gone.
 pub async fn settle(sender: &mut Sender<'_>, database: &str) -> Result<()> {
-    let logs = LOG_SUFFIXES.map(|suffix| format!("{database}{suffix}"));
-    let mut why = BUSY.to_owned();
-    for _ in 0..ATTEMPTS {
-        match attempt(sender, database, &logs).await? {
-            Some(problem) => why = problem,
-            None => return Ok(()),
+    let plan = &mut *sender.plan;
+    for log in LOG_SUFFIXES.map(|suffix| format!("{database}{suffix}")) {
+        let Ok(at) = plan.tree.search(&log) else {
+            continue;
+        };
+        let item = &mut plan.tree.items[at];
+        if plan.mode != Mode::Backup && matches!(item.state, State::Stored(_) | State::Changed(_)) {
+            plan.removals.logs.insert(log);
         }
+        item.state = State::Gone;
     }
-    let tree = &mut sender.plan.tree;
-    for path in logs.iter().map(String::as_str).chain([database]) {
-        if let Ok(at) = tree.search(path) {
-            tree.items[at].fail(&why);
-        }
+    let Ok(at) = plan.tree.search(database) else {
+        return Ok(());
+    };
+    match store(sender, at).await {
+        Err(Error::File(FileError::Io(error))) => sender.on_failed(at, error),
+        other => other?,
     }
     Ok(())
 }
 
-/// Returns the problem, if there is one.
-async fn attempt(
-    sender: &mut Sender<'_>,
-    database: &str,
-    logs: &[String],
-) -> Result<Option<String>> {
-    let tree = &sender.plan.tree;
-    let place = tree.root.place_of(database);
-    let before = Stat::at(&place).ok();
-    let mut problem = refresh(sender, database, before).await?;
-    for log in logs {
-        let tree = &mut sender.plan.tree;
-        let beside = tree.root.place_of(log);
-        let stat = Stat::at(&beside).ok();
-        if !(tree.root.is_file() || tree.excludes(&beside, false)) {
-            problem = problem.or(refresh(sender, log, stat).await?);
-        } else if let Some(stat) = stat.filter(|it| it.len > 0 && log.ends_with("-wal")) {
-            let at = tree.insert(log, stat);
-            tree.items[at].fail(LOG_LEFT_OUT);
+async fn store(sender: &mut Sender<'_>, at: usize) -> Result<()> {
+    let item = &sender.plan.tree.items[at];
+    let path = item.path.to_string();
+    let place = sender.plan.tree.root.place_of(&path);
+    // Only a snapshot asks whether the earlier contents are a loss.
+    let checks = sender.plan.mode != Mode::Put && !matches!(item.state, State::New);
+    let has_log = sqlite::has_log(&place);
+    if !has_log && !item.is_unsent() {
+        return Ok(());
+    }
+    let reader = Reader::open(&place)?;
+    if !has_log && rest::remaining(&reader.opened, IDLE).is_zero() {
+        sender.plan.tree.items[at].stat = reader.opened;
+        match sender.stream(at, reader).await {
+            // Its program has woken up.
+            Err(Error::File(FileError::Io(_))) => {}
+            sent => {
+                sent?;
+                if checks && blocking(move || sqlite::is_valid(&place)).await {
+                    sender.valid.push(path);
+                }
+                return Ok(());
+            }
+        }
+    } else {
+        let opened = reader.opened;
+        drop(reader);
+        if !has_log {
+            sleep(rest::remaining(&opened, sender.rest)).await;
         }
     }
-    let is_untouched = Stat::at(&place).ok() == before;
-    Ok(if is_untouched {
-        problem
-    } else {
-        Some(BUSY.into())
-    })
+    // A full disk concerns only this file.
+    let copy = duplicate(&place, sender.scratch, sender.rest, checks).await;
+    let copy = copy.map_err(FileError::Io)?;
+    sender.plan.tree.items[at].stat = copy.stat;
+    sender.stream(at, copy.reader).await?;
+    if copy.is_valid {
+        sender.valid.push(path);
+    }
+    Ok(())
 }
 
-/// Makes an item agree with what its path holds now. Returns its problem, if it has one.
-async fn refresh(
-    sender: &mut Sender<'_>,
-    path: &str,
-    stat: Option<Stat>,
-) -> Result<Option<String>> {
-    let plan = &mut *sender.plan;
-    let found = plan.tree.search(path);
-    let Some(stat) = stat.filter(|it| it.kind() != Some(Kind::Folder)) else {
-        if let Ok(at) = found
-            && paths::database_of(path).is_some()
-        {
-            plan.tree.items[at].state = State::Gone;
-            if plan.mode != Mode::Backup {
-                plan.removals.logs.insert(path.into());
-            }
-            return Ok(None);
+async fn duplicate(
+    place: &Path,
+    scratch: &Path,
+    rest: Duration,
+    checks: bool,
+) -> io::Result<Duplicate> {
+    let place = place.to_owned();
+    let scratch = scratch.to_owned();
+    blocking(move || {
+        let attempt = |patience| {
+            let attempt = Attempt {
+                place: &place,
+                scratch: &scratch,
+                rest,
+                patience,
+                checks,
+            };
+            attempt.run()
+        };
+        let [first, later @ ..] = PATIENCE;
+        let mut copy = attempt(first);
+        for patience in later {
+            copy = copy.or_else(|_| attempt(patience));
         }
-        if let Ok(at) = found
-            && plan.mode == Mode::Backup
-        {
-            plan.tree.items[at].state = State::Gone;
-            plan.tree.has_lost_track = true;
-            return Ok(None);
-        }
-        return Ok(found.ok().map(|_| "it vanished during the run".into()));
-    };
-    plan.removals.logs.remove(path);
-    let at = plan.tree.insert(path, stat);
-    let item = &mut plan.tree.items[at];
-    if item.stat != stat || !matches!(item.state, State::Stored(_)) {
-        item.stat = stat;
-        sender.send(vec![at]).await?;
-    }
-    Ok(sender.plan.tree.items[at].problem().map(String::from))
+        copy
+    })
+    .await
 }

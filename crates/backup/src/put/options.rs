@@ -11,9 +11,10 @@ use std::{
     io,
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Options {
     /// A [normal](paths::normal) path.
     pub source: PathBuf,
@@ -23,6 +24,8 @@ pub struct Options {
     pub settings: Settings,
     /// The seconds by which local time is ahead of UTC. Retention counts local days.
     pub utc_offset: i32,
+    /// [`REST`](super::REST), unless time is simulated.
+    pub rest: Duration,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,7 +42,7 @@ pub enum Mode {
 /// The folders of the daemon on this machine.
 #[derive(Debug, Clone)]
 pub struct Folders {
-    /// For the caches of compared files.
+    /// For the caches of compared files, and the copies of databases.
     pub seen: PathBuf,
     /// Releases without snapshots have a file here for each backup that holds removals back.
     pub held: PathBuf,

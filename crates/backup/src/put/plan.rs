@@ -174,7 +174,10 @@ impl Plan {
     }
 
     async fn miss(&mut self, stored: StoredFile, previous: Option<&mut Cursor<'_>>) -> Result<()> {
-        if self.tree.hides(&stored.path) {
+        // Even an excluded log would corrupt the next state of its database.
+        let is_stale_log =
+            self.mode != Mode::Backup && databases::is_stale_log(&self.tree, &stored.path);
+        if self.tree.hides(&stored.path) && !is_stale_log {
             return Ok(());
         }
         let is_own = match (self.mode, previous) {
@@ -185,8 +188,7 @@ impl Plan {
                 .await?
                 .is_some_and(|it| it.etag == stored.etag),
         };
-        if is_own && self.mode != Mode::Backup && databases::is_stale_log(&self.tree, &stored.path)
-        {
+        if is_own && is_stale_log {
             self.removals.logs.insert(stored.path);
             return Ok(());
         }

@@ -1,6 +1,5 @@
 //! Reads one file, and never gives a mixture of two versions.
 
-use super::databases::MAGIC;
 use crate::{
     contents::{self, Stat},
     paths::Kind,
@@ -18,6 +17,8 @@ pub struct Reader {
     pub file: File,
     pub opened: Stat,
     pub offset: u64,
+    /// Whether it was seen to grow, and not to change within.
+    pub is_log: bool,
     /// For each part but the last, whether it is a hole, and is not read.
     holes: Vec<bool>,
     digest: blake3::Hasher,
@@ -40,15 +41,10 @@ impl Reader {
             file,
             opened,
             offset: 0,
+            is_log: false,
             holes: Vec::new(),
             digest: blake3::Hasher::new(),
         })
-    }
-
-    /// The bytes by which a database is recognised.
-    pub fn start(&self) -> io::Result<[u8; MAGIC.len()]> {
-        let mut start = [0; _];
-        self.file.read_at(&mut start, 0).map(|_| start)
     }
 
     /// Leaves out the parts that are holes, and returns a digit for each part.
@@ -107,10 +103,13 @@ impl Reader {
         if now.len == len && !is_written && now.changed() == self.opened.changed() {
             return Ok(false);
         }
+        // A second pass may find the same half of a write. Only a log has an excuse: an append
+        // sets the time before the length.
+        if now.len < len || (now.len == len && is_written && !self.is_log) {
+            return Ok(true);
+        }
         if self.offset < len {
-            // Do not send the rest of a large file in vain.
-            let is_rewritten = now.len == len && is_written;
-            return Ok(now.len < len || (is_rewritten && len - self.offset > RESUMABLE_BYTES));
+            return Ok(false);
         }
         // Only a second pass tells a log that grows from a database that also changes within.
         let mut again = blake3::Hasher::new();

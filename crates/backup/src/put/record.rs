@@ -9,17 +9,22 @@ use pocketmesh_api::{
 };
 use std::collections::HashMap;
 
-/// It counts the rows of `request` itself.
+/// It counts the lines of `request` itself.
 pub async fn send(
     store: &dyn Store,
     mut request: RecordSnapshot,
+    valid_databases: &[String],
     mut items: Vec<Item>,
 ) -> Result<Snapshot> {
     items.retain(|item| !matches!(item.state, State::Gone));
     request.rows = items.len();
+    request.databases = valid_databases.len();
     let links = HardLinks::of(&items);
     let mut first = Vec::new();
     push_line(&mut first, &request);
+    for path in valid_databases {
+        push_line(&mut first, path);
+    }
     let rest = stream::iter(items)
         .map(move |it| row(it, &links))
         .chunks(ROWS_MAX)

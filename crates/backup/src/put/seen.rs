@@ -121,7 +121,7 @@ impl Seen {
         atomic_file::replace(&self.file, bytes, Access::Owner)?;
         for other in fs::read_dir(&self.folder)?.flatten() {
             let age = other.metadata()?.modified()?.elapsed();
-            if age.is_ok_and(|age| age > UNUSED_MAX) {
+            if age.is_ok_and(|age| age > UNUSED_MAX) && other.path().is_file() {
                 fs::remove_file(other.path())?;
             }
         }

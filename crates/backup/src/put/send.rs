@@ -3,10 +3,11 @@
 //! One request follows the other, so that neighbours in a folder are neighbours in a pack.
 
 use super::{
-    Mode,
-    databases::{self, MAGIC},
+    Mode, databases,
     plan::Plan,
     reader::Reader,
+    rest::{self, Verdict, WATCHED_AT_ONCE, Watch},
+    sqlite,
     tree::State,
     walk::has_vanished,
 };
@@ -28,6 +29,7 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 /// The rest of a request is for files that have grown since the walk.
@@ -45,12 +47,21 @@ pub struct Sender<'a> {
     pub databases: BTreeSet<String>,
     /// The others.
     pub settled: BTreeSet<String>,
+    /// Those of them that have new contents, in which SQLite finds no damage.
+    pub valid: &'a mut Vec<String>,
+    /// How long a file must have been left alone.
+    pub rest: Duration,
+    /// For the copies of databases.
+    pub scratch: &'a Path,
 }
 
 /// An item as it is now.
 enum Opened {
     Read(Stat, Vec<u8>),
-    Large,
+    Large(Box<Reader>),
+    /// A program may be in the middle of writing it.
+    Recent,
+    Database,
     Failed(io::Error),
 }
 
@@ -84,30 +95,56 @@ impl Sender<'_> {
         self.send(batch).await?;
         for database in mem::take(&mut self.databases) {
             databases::settle(self, &database).await?;
-            self.settled.insert(database);
+            // One that has vanished gets another turn if it comes back.
+            let item = self.plan.tree.get(&database);
+            if item.is_some_and(|it| !matches!(it.state, State::Gone)) {
+                self.settled.insert(database);
+            }
         }
-        self.databases.retain(|it| !self.settled.contains(it));
         Ok(())
     }
 
-    /// Leaves each of these items stored, unread or gone.
-    pub async fn send(&mut self, batch: Vec<usize>) -> Result<()> {
+    /// Leaves each of these items stored, unread or gone, unless it is a database.
+    async fn send(&mut self, batch: Vec<usize>) -> Result<()> {
         let sources = Vec::from_iter(batch.iter().map(|&at| self.source(at)));
-        let opened = blocking(move || open_all(sources)).await;
+        let rest = self.rest;
+        let opened = blocking(move || open_all(sources, rest)).await;
+        let recent = self.upload(batch.into_iter().zip(opened).collect()).await?;
+        for some in recent.chunks(WATCHED_AT_ONCE) {
+            let mut watch = Watch::new(some.iter().map(|&at| (at, self.source(at).0)), rest);
+            while let Some(verdicts) = watch.next().await {
+                let opened = blocking(move || read_rested(verdicts)).await;
+                self.upload(opened).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the items that must rest first.
+    async fn upload(&mut self, files: Vec<(usize, Opened)>) -> Result<Vec<usize>> {
         let mut body = Vec::new();
         let mut sent = Vec::new();
-        for (at, opened) in batch.into_iter().zip(opened) {
+        let mut recent = Vec::new();
+        for (at, opened) in files {
+            let item = &mut self.plan.tree.items[at];
             match opened {
                 Opened::Read(stat, bytes) => {
-                    self.on_opened(at, stat, &bytes);
+                    item.stat = stat;
                     push_line(&mut body, &request(self.plan, at));
                     body.extend(bytes);
                     sent.push((at, stat.len));
                 }
-                Opened::Large => match self.send_large(at).await {
-                    Err(Error::File(FileError::Io(error))) => self.on_failed(at, error),
-                    other => other?,
-                },
+                Opened::Large(reader) => {
+                    item.stat = reader.opened;
+                    match self.stream(at, *reader).await {
+                        Err(Error::File(FileError::Io(error))) => self.on_failed(at, error),
+                        other => other?,
+                    }
+                }
+                Opened::Recent => recent.push(at),
+                Opened::Database => {
+                    self.databases.insert(item.path.to_string());
+                }
                 Opened::Failed(error) => self.on_failed(at, error),
             }
         }
@@ -122,7 +159,7 @@ impl Sender<'_> {
             }
         }
         self.plan.seen.flush();
-        Ok(())
+        Ok(recent)
     }
 
     fn source(&self, at: usize) -> (PathBuf, Stat) {
@@ -131,21 +168,13 @@ impl Sender<'_> {
     }
 
     /// Only a backup looks for a vanished file under other names.
-    fn on_failed(&mut self, at: usize, error: io::Error) {
+    pub fn on_failed(&mut self, at: usize, error: io::Error) {
         let tree = &mut self.plan.tree;
         if self.plan.mode == Mode::Backup && has_vanished(&error) {
             tree.items[at].state = State::Gone;
             tree.has_lost_track = true;
         } else {
             tree.items[at].fail(error);
-        }
-    }
-
-    fn on_opened(&mut self, at: usize, stat: Stat, start: &[u8]) {
-        let item = &mut self.plan.tree.items[at];
-        item.stat = stat;
-        if start.starts_with(MAGIC) {
-            self.databases.insert(item.path.to_string());
         }
     }
 
@@ -161,9 +190,8 @@ impl Sender<'_> {
         item.state = State::Stored(etag.into());
     }
 
-    async fn send_large(&mut self, at: usize) -> Result<()> {
-        let mut reader = Reader::open(&self.source(at).0)?;
-        self.on_opened(at, reader.opened, &reader.start()?);
+    /// Sends the bytes of a reader as those of an item, which must have their length.
+    pub async fn stream(&mut self, at: usize, mut reader: Reader) -> Result<()> {
         let mut request = request(self.plan, at);
         // The file may have changed since an upload broke off, even with the same length and time.
         let etags = parts(self.store, &request).await?;
@@ -221,16 +249,26 @@ pub async fn parts(store: &dyn Store, request: &PutStored) -> Result<Vec<String>
 }
 
 /// Reads the files that fit into one request. It blocks.
-fn open_all(sources: Vec<(PathBuf, Stat)>) -> Vec<Opened> {
+fn open_all(sources: Vec<(PathBuf, Stat)>, rest: Duration) -> Vec<Opened> {
     let mut spare = BATCH_BYTES_MAX - BATCH_BYTES;
     let opened = sources
         .into_iter()
-        .map(|(place, stat)| open(&place, stat, &mut spare));
+        .map(|(place, stat)| open(&place, stat, rest, &mut spare));
     opened.map(|it| it.unwrap_or_else(Opened::Failed)).collect()
 }
 
+/// Reads those of the watched files that fit into one request. It blocks.
+fn read_rested(verdicts: Vec<Verdict>) -> Vec<(usize, Opened)> {
+    let mut room = BATCH_BYTES_MAX;
+    let opened = verdicts.into_iter().map(|(at, reader)| {
+        let opened = reader.and_then(|reader| read(reader, 0, &mut room));
+        (at, opened.unwrap_or_else(Opened::Failed))
+    });
+    opened.collect()
+}
+
 /// `spare` is the number of bytes by which files may still have grown.
-fn open(place: &Path, mut stat: Stat, spare: &mut u64) -> io::Result<Opened> {
+fn open(place: &Path, mut stat: Stat, rest: Duration, spare: &mut u64) -> io::Result<Opened> {
     match stat.kind() {
         Some(Kind::Folder) => Ok(Opened::Read(stat, Vec::new())),
         Some(Kind::Link) => {
@@ -244,15 +282,26 @@ fn open(place: &Path, mut stat: Stat, spare: &mut u64) -> io::Result<Opened> {
             stat.len = target.len() as u64;
             Ok(Opened::Read(stat, target))
         }
-        _ if stat.len > BATCH_BYTES => Ok(Opened::Large),
         _ => {
             let reader = Reader::open(place)?;
-            let growth = reader.opened.len.saturating_sub(stat.len);
-            if growth > *spare {
-                return Ok(Opened::Large);
+            if !sqlite::is_database(&reader) && !rest::remaining(&reader.opened, rest).is_zero() {
+                return Ok(Opened::Recent);
             }
-            *spare -= growth;
-            Ok(Opened::Read(reader.opened, reader.read_all()?))
+            read(reader, stat.len, spare)
         }
     }
+}
+
+/// The request has `reserved` bytes for this file, and `spare` ones for all.
+fn read(reader: Reader, reserved: u64, spare: &mut u64) -> io::Result<Opened> {
+    if sqlite::is_database(&reader) {
+        return Ok(Opened::Database);
+    }
+    let len = reader.opened.len;
+    let growth = len.saturating_sub(reserved);
+    if len > BATCH_BYTES || growth > *spare {
+        return Ok(Opened::Large(reader.into()));
+    }
+    *spare -= growth;
+    Ok(Opened::Read(reader.opened, reader.read_all()?))
 }

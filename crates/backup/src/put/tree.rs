@@ -162,10 +162,6 @@ impl Tree {
         Err(Error::Source { place, cause })
     }
 
-    pub fn excludes(&self, place: &Path, is_folder: bool) -> bool {
-        self.walker.excludes(place, is_folder)
-    }
-
     /// The positions of the paths with a prefix.
     pub fn range_of(&self, prefix: &str) -> Range<usize> {
         let start = self.search(prefix).unwrap_or_else(|at| at);

@@ -118,7 +118,7 @@ impl Walker {
         !(is_mounted || is_cache)
     }
 
-    pub fn excludes(&self, place: &Path, is_folder: bool) -> bool {
+    fn excludes(&self, place: &Path, is_folder: bool) -> bool {
         let inside = place.trim_prefix(&self.root.place);
         self.patterns.excludes(inside, is_folder)
     }

@@ -22,7 +22,7 @@ use pocketmesh_storage::{
     },
 };
 use pocketmesh_types::{UnixTime, limits, text::excerpt};
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 const PROBLEM_CHARS_MAX: usize = 200;
 /// The path of a problem may be too long to be stored. A row has a link and attributes too.
@@ -104,7 +104,12 @@ pub async fn baseline(locker: Arc<Locker>, source: SnapshotSource) -> Answer<Bas
 pub async fn record(locker: Arc<Locker>, lines: Chunks) -> Answer<api::Snapshot> {
     let mut body = Body::new(lines);
     let request: RecordSnapshot = body.required_line().await?;
+    let mut valid_databases = HashSet::<String>::new();
+    for _ in 0..request.databases {
+        valid_databases.insert(body.required_line().await?);
+    }
     let run = Run {
+        valid_databases,
         keep: keep_of(&request.keep)?,
         source: source_of(&locker, request.of)?,
         series: request.series,

@@ -32,7 +32,7 @@ impl Source {
 pub struct Changes {
     pub added: u64,
     pub replaced: u64,
-    /// The bytes of replaced files that their new versions do not share.
+    /// The bytes of replaced files that their new versions do not share, less valid databases.
     pub replaced_bytes: u64,
     pub vanished: u64,
     pub vanished_bytes: u64,

@@ -1,5 +1,6 @@
 //! A plain copy of a folder in memory, made without the code under test.
 
+use super::programs::{DATABASE, is_of_database};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, Metadata},
@@ -26,7 +27,8 @@ impl Node {
     }
 }
 
-/// Its paths are relative, and that of the folder itself is empty.
+/// Its paths are relative, and that of the folder itself is empty. Like a snapshot, it has no
+/// logs of the database.
 #[derive(Clone, Default)]
 pub struct PlainCopy {
     pub nodes: BTreeMap<PathBuf, Node>,
@@ -37,6 +39,8 @@ impl PlainCopy {
     pub fn of(folder: &Path) -> Self {
         let mut copy = Self::default();
         copy.add(folder, Path::new("")).unwrap();
+        copy.nodes
+            .retain(|path, _| !is_of_database(path) || path == Path::new(DATABASE));
         copy
     }
 

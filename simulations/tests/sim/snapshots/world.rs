@@ -187,6 +187,8 @@ impl<'a> World<'a> {
             mode,
             settings,
             utc_offset: 0,
+            // The age of a real file would make a history depend on the speed of the machine.
+            rest: Duration::ZERO,
         };
         let is_empty = options.source.read_dir().unwrap().next().is_none();
         match self.device.prepare(&options).await {

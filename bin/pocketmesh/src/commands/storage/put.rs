@@ -15,7 +15,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_backup::{
     Report, Settings,
-    put::{Folders, Mode, Options, Run},
+    put::{Folders, Mode, Options, REST, Run},
 };
 use pocketmesh_node::{BackupMark, Home};
 use pocketmesh_types::size::Size;
@@ -166,6 +166,7 @@ async fn prepare(context: &Context, request: &Request<'_>) -> Result<Run, Error>
         mode: request.mode,
         settings: request.settings.clone(),
         utc_offset: local_time::utc_offset(),
+        rest: REST,
     };
     let activity = Activity::new(context, &[]);
     activity.show("asking the keepers what they have");

@@ -78,8 +78,8 @@ fn losses<'a>(old: &'a Contents, new: &'a Contents) -> impl Iterator<Item = (Ite
 }
 
 impl Comparison {
-    /// `top` is how their paths begin.
-    pub fn new(old: &Contents, new: &Contents, top: &str) -> Self {
+    /// `top` is how their paths begin. The `valid` databases have changed, and lost nothing.
+    pub fn new(old: &Contents, new: &Contents, top: &str, valid: &HashSet<String>) -> Self {
         let mut this = Self::default();
         let is_file = |item: &Option<Item>| item.as_ref().is_some_and(|it| it.row.is_file());
         let mut repacked = Vec::new();
@@ -92,6 +92,11 @@ impl Comparison {
         let mut inventory = None;
         let mut folders = BTreeMap::<String, Changes>::new();
         for (before, after) in losses(old, new) {
+            // Its bytes do not count: as a habit, they would excuse its later encryption.
+            if after.is_some() && valid.contains(&before.row.path) {
+                this.changes.replaced += 1;
+                continue;
+            }
             this.changes.add_loss(&before, after.as_ref());
             let inventory = inventory.get_or_insert_with(|| Inventory::of(old, top));
             let is_packed =

@@ -3,6 +3,7 @@
 use super::{Contents, HOLDS, Record, Snapshot, changes::Comparison, mark, pruning::revival};
 use crate::{Change, Index};
 use pocketmesh_types::rental::RETENTION;
+use std::collections::HashSet;
 
 /// An attack may take several runs, each with a hold or two.
 const HELD_COMPARED_MAX: usize = 4;
@@ -41,11 +42,11 @@ impl Baselines {
         })
     }
 
-    /// It blocks.
-    pub fn judge(self, record: &Record, new: &Contents) -> Verdict {
+    /// `valid` has the paths of databases that are not damaged. It blocks.
+    pub fn judge(self, record: &Record, new: &Contents, valid: &HashSet<String>) -> Verdict {
         let (previous, old) = &self.previous;
         let top = &record.source.path;
-        let comparison = Comparison::new(old, new, top);
+        let comparison = Comparison::new(old, new, top, valid);
         let is_handed_over = previous.record.source.device != record.source.device;
         let mut why = comparison.alarm(&self.series);
         if is_handed_over {
@@ -54,7 +55,7 @@ impl Baselines {
         let is_recovery = || {
             // Files that the damage has spared may have changed since, and must not get lost.
             self.before_damage.iter().any(|whole| {
-                Comparison::new(whole, new, top).is_harmless()
+                Comparison::new(whole, new, top, valid).is_harmless()
                     && comparison.changes.vanished <= previous.record.changes.added
             })
         };

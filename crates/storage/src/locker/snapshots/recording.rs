@@ -21,6 +21,8 @@ pub struct Run {
     pub series: Option<String>,
     pub keep: Keep,
     pub utc_offset: i32,
+    /// The paths of the databases that have changed, and are not damaged.
+    pub valid_databases: HashSet<String>,
     pub showing: Showing,
 }
 
@@ -43,6 +45,7 @@ pub struct Recording {
     writer: page::Writer,
     record: Record,
     showing: Showing,
+    valid_databases: HashSet<String>,
     last_path: String,
     lost: HashSet<u64>,
 }
@@ -87,6 +90,7 @@ impl Recording {
                 view_from: None,
             },
             showing: run.showing,
+            valid_databases: run.valid_databases,
             last_path: String::new(),
             lost: locker.tenancy.lost_packs(),
         })
@@ -165,13 +169,17 @@ impl Recording {
             writer,
             mut record,
             showing,
+            valid_databases,
             lost,
             ..
         } = self;
         let contents = Contents(writer.finish()?);
         let baselines = locker.view(|index| Baselines::of(index, &record.series))?;
         let judged = record.clone();
-        let judge = move || (baselines.map(|it| it.judge(&judged, &contents)), contents);
+        let judge = move || {
+            let verdict = baselines.map(|it| it.judge(&judged, &contents, &valid_databases));
+            (verdict, contents)
+        };
         let (verdict, contents) = blocking(judge).await;
         let this = Arc::clone(&locker);
         let decide = move |index: &Index| {

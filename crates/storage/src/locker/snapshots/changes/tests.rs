@@ -5,7 +5,10 @@ use crate::{
     format::page::Writer,
     snapshots::{Contents, Item, Row},
 };
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, HashSet},
+    ops::Range,
+};
 
 /// For each file, a word for its contents.
 #[derive(Clone, Default)]
@@ -54,7 +57,12 @@ impl Home {
     }
 
     fn against(&self, later: &Self) -> Comparison {
-        Comparison::new(&self.contents(), &later.contents(), "home/")
+        Comparison::new(
+            &self.contents(),
+            &later.contents(),
+            "home/",
+            &HashSet::new(),
+        )
     }
 }
 

@@ -214,7 +214,7 @@ def rows(page: Any) -> Iterator[Any]:
 
 
 def present(export: Export) -> dict[str, Any]:
-    """Returns the stored files, and over them the last snapshot and later files of each backup."""
+    """Returns the stored files, and over them the last snapshot of each backup."""
     found = {
         path: (export.times[path], entry)
         for path, entry in export.entries.items()
@@ -236,10 +236,11 @@ def present(export: Export) -> dict[str, Any]:
     for name in {it["series"]: name for name, it in backups.items()}.values():
         for path, row in select(export, name).items():
             add(path, backups[name]["order"], row)
-    orders = {it["source"]["path"]: it["order"] for it in backups.values()}
+    # The files of an unfinished backup do not mix with those of a snapshot.
+    tops = {it["source"]["path"] for it in backups.values()}
     for hidden in sorted(it for it in export.entries if it.startswith(STAGED)):
         top, rest = hidden.removeprefix(STAGED).split(HIDDEN)
-        if export.times[hidden] > orders.get(top, 0):
+        if not any((top + rest).startswith(it) for it in tops):
             add(top + rest, export.times[hidden], export.entries[hidden])
     return {path: entry for path, (_, entry) in found.items()}
 

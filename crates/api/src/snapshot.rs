@@ -166,9 +166,8 @@ pub enum SnapshotView {
     /// The run has stored them itself.
     #[default]
     Stored,
-    /// They are added to those of earlier snapshots.
-    Adding,
-    /// They take the place of these.
+    /// They take the place of those of earlier snapshots.
+    #[serde(alias = "adding")]
     Replacing,
 }
 

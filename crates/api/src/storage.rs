@@ -330,6 +330,9 @@ pub struct ListStored {
     /// Leaves out the files that only backups have.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stored_only: bool,
+    /// Adds the files that only earlier snapshots or an unfinished backup have.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub with_former: bool,
 }
 
 /// A file, a link, or, if its path ends with `/`, a folder.

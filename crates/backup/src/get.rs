@@ -120,7 +120,10 @@ impl<'a> Fetcher<'a> {
 
     /// Names the files of the target that do not fit the fetched ones.
     fn report_others(&self) {
-        let is_past = self.found.view.at.is_some() || self.found.view.snapshot.is_some();
+        let Found { view, files, .. } = self.found;
+        let is_past = view.at.is_some()
+            || view.snapshot.is_some()
+            || files.iter().any(|it| it.is_only_backed_up);
         let is_fetched = |path: &&str| {
             let is_there = self.found.has(path) && !self.failed.borrow().contains(*path);
             is_there && (is_past || self.replaced.borrow().contains(*path))
@@ -136,11 +139,18 @@ impl<'a> Fetcher<'a> {
                 None => others.extend(is_past.then(|| place.to_string())),
             }
         }
-        if let Some(others) = paths::some(others.iter().map(String::as_str)) {
-            report.warnings.push(format!(
-                "the target also has {others} that the backup lacked then; for exactly that \
-                 state, fetch into a new folder"
-            ));
+        let Some(others) = paths::some(others.iter().map(String::as_str)) else {
+            return;
+        };
+        let sentence = format!(
+            "the target also has {others} that the backup lacked then; for exactly that state, \
+             fetch into a new folder"
+        );
+        // A folder that is set back only in part is a mixture, as with a git repository's references.
+        if self.replaced.borrow().is_empty() {
+            report.warnings.push(sentence);
+        } else {
+            report.problems.push(sentence);
         }
     }
 

@@ -3,7 +3,7 @@
 //! | module | subject | runs in |
 //! | --- | --- | --- |
 //! | [`put`] | walks a folder, sends what is new, and records a snapshot | a command |
-//! | [`listing`], [`get`] | find stored files, and write them | a command |
+//! | [`listing`], [`latest`], [`get`] | find stored files, and write them | a command |
 //! | [`series`] | decides which snapshots belong to a folder | a command |
 //! | [`serve`] | answers their requests from a locker | the daemon |
 //!
@@ -15,6 +15,7 @@ mod contents;
 pub mod download;
 mod error;
 pub mod get;
+pub mod latest;
 pub mod listing;
 pub mod paths;
 pub mod put;

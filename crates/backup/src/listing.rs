@@ -9,7 +9,7 @@ use pocketmesh_api::{
     storage::{ListStored, ROWS_MAX, StoredFile},
 };
 use pocketmesh_types::UnixTime;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Which state of the storage is meant. The default is the present.
 #[derive(Debug, Clone, Default)]
@@ -17,13 +17,15 @@ pub struct View {
     pub at: Option<UnixTime>,
     /// The id of a snapshot.
     pub snapshot: Option<String>,
+    /// Whether to add the files that only earlier snapshots or an unfinished backup have.
+    pub with_former: bool,
 }
 
 impl View {
     pub fn of(snapshot: &Snapshot) -> Self {
         Self {
-            at: None,
             snapshot: Some(snapshot.id.clone()),
+            ..Self::default()
         }
     }
 
@@ -33,6 +35,7 @@ impl View {
             recursive,
             at: self.at,
             snapshot: self.snapshot.clone(),
+            with_former: self.with_former,
             ..ListStored::default()
         }
     }
@@ -97,7 +100,7 @@ impl<'a> Cursor<'a> {
         Ok(None)
     }
 
-    async fn all(mut self) -> Result<Vec<StoredFile>> {
+    pub async fn all(mut self) -> Result<Vec<StoredFile>> {
         let mut all = Vec::new();
         while let Some(row) = self.next().await? {
             all.push(row);
@@ -129,51 +132,6 @@ impl Found {
         let log = file(store, &format!("{}-wal", only.path), &self.view).await?;
         Ok(log.filter(|it| it.len > 0 || it.problem.is_some()))
     }
-
-    /// For the last run of each backup, those of these present files that it no longer saw.
-    pub async fn unseen(&self, store: &dyn Store) -> Result<Vec<(Snapshot, Vec<&str>)>> {
-        let mut snapshots = store.snapshots().await?;
-        snapshots.sort_by_key(|it| it.order);
-        let latest = BTreeMap::from_iter(snapshots.into_iter().map(|it| (it.path.clone(), it)));
-        let mut all = Vec::new();
-        for snapshot in latest.values() {
-            let nested = left_to_others(store, snapshot, latest.values()).await?;
-            let only = self.files.first().map(|it| &*it.path);
-            let prefix = self.folder.as_deref().or(only).unwrap_or_default();
-            let mut seen = Cursor::under(store, prefix, &View::of(snapshot));
-            let mut unseen = Vec::new();
-            for file in self.files.iter().filter(|it| covers(snapshot, &it.path)) {
-                if Kind::of(file) != Kind::Folder
-                    && !nested.iter().any(|it| covers(it, &file.path))
-                    && (file.stored <= Some(snapshot.time) || is_recorded(file))
-                    && (seen.seek(&file.path).await?).is_none_or(|it| it.problem.is_some())
-                {
-                    unseen.push(&*file.path);
-                }
-            }
-            all.extend((!unseen.is_empty()).then_some((snapshot.clone(), unseen)));
-        }
-        Ok(all)
-    }
-}
-
-/// Whether it comes from a snapshot, whose date may be of a wrong clock.
-fn is_recorded(file: &StoredFile) -> bool {
-    file.is_only_backed_up && file.attributes.is_some()
-}
-
-/// The snapshots below `outer` whose folders it lacks, as when it excludes them.
-async fn left_to_others<'a>(
-    store: &dyn Store,
-    outer: &Snapshot,
-    others: impl Iterator<Item = &'a Snapshot>,
-) -> Result<Vec<&'a Snapshot>> {
-    let mut nested = Vec::new();
-    for inner in others.filter(|it| it.id != outer.id && covers(outer, &it.path)) {
-        let mut rows = Cursor::under(store, &inner.path, &View::of(outer));
-        nested.extend(rows.next().await?.is_none().then_some(inner));
-    }
-    Ok(nested)
 }
 
 /// Whether a path is the top of a snapshot, or below it.
@@ -200,9 +158,24 @@ pub(crate) async fn has(store: &dyn Store, path: &str, view: &View) -> Result<bo
     Ok(found.is_some_and(|it| it.problem.is_none() || it.path.len() > folder(path).len()))
 }
 
-/// The stored paths in a folder, also those that a later backup hides.
+/// The paths in a folder that are stored or in any backup, also the hidden ones. Some come twice.
 pub async fn stored_under(store: &dyn Store, folder: &str) -> Result<Vec<StoredFile>> {
-    Cursor::stored_under(store, folder).all().await
+    let view = View {
+        with_former: true,
+        ..View::default()
+    };
+    let mut all = Cursor::stored_under(store, folder).all().await?;
+    all.extend(Cursor::under(store, folder, &view).all().await?);
+    Ok(all)
+}
+
+/// Whether a snapshot has anything in a folder.
+pub async fn has_inside(store: &dyn Store, snapshot: &Snapshot, folder: &str) -> Result<bool> {
+    let request = ListStored {
+        after: folder.into(),
+        ..View::of(snapshot).request(folder, false)
+    };
+    Ok(folder.ends_with('/') && Cursor::new(store, request).next().await?.is_some())
 }
 
 /// What a person means by a path.

@@ -381,8 +381,7 @@ impl Run {
         let view = match self.plan.mode {
             Mode::Put => return Ok(None),
             Mode::Unattended => SnapshotView::Stored,
-            Mode::Backup if self.settings.delete => SnapshotView::Replacing,
-            Mode::Backup => SnapshotView::Adding,
+            Mode::Backup => SnapshotView::Replacing,
         };
         // Another run may have chosen what to keep meanwhile.
         self.previous = predecessors(store, &self.source).await?.0;

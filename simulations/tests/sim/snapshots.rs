@@ -1,5 +1,6 @@
 //! Puts a real folder through random life, and backs it up with the real code in paused time.
 //! Every listed snapshot must restore equal to a plain copy, and retention must keep its promises.
+//! A plain `get` that reports no problem must give the last of them.
 //! If the folder changes during a run, there is a copy of each of its states.
 //!
 //! `SNAPSHOTS` sets the number of histories, and `SNAPSHOTS_FROM` the first seed.
@@ -26,7 +27,7 @@ use world::World;
 const SHORT_FORM: u64 = 20;
 
 /// Histories without one of these would prove too little.
-const EVENTS: [&str; 24] = [
+const EVENTS: [&str; 26] = [
     "brought back",
     "cancelled snapshot",
     "checked database",
@@ -34,6 +35,7 @@ const EVENTS: [&str; 24] = [
     "compaction",
     "commit in a run",
     "database changed in a run",
+    "deleted file by its name",
     "folder changed in a run",
     "hold",
     "kept by a former choice",
@@ -41,6 +43,8 @@ const EVENTS: [&str; 24] = [
     "kill in an upload",
     "merge",
     "new chain",
+    "plain get",
+    "plain get that fails",
     "power cut in a restore",
     "pruned in a restore",
     "restore",
@@ -50,7 +54,6 @@ const EVENTS: [&str; 24] = [
     "sweep",
     "thinning",
     "unread path",
-    "view with a deleted file",
 ];
 
 /// How often each event has occurred.

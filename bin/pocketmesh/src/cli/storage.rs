@@ -152,7 +152,7 @@ pub struct Put {
 #[derive(Debug, Clone, Default, Args)]
 #[group(requires = "source")]
 pub struct Selection {
-    /// Remove files that the source no longer has; a backup only hides them, and snapshots keep them
+    /// Remove files that `put` has stored and the source no longer has; snapshots keep their copies
     #[arg(long)]
     pub delete: bool,
     /// Exclude paths by a .gitignore pattern, e.g. '*.tmp' or /cache/; can be repeated

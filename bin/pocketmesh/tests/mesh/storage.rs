@@ -1,6 +1,7 @@
 //! Files at real keepers. specs/protocol/storage.md.
 
 mod backups;
+mod databases;
 mod denial;
 mod evidence;
 mod files;
@@ -8,6 +9,7 @@ mod history;
 mod in_use;
 mod keepers;
 mod kills;
+mod last_snapshot;
 mod released;
 mod safety;
 mod sharing;

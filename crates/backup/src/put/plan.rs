@@ -59,7 +59,12 @@ impl Plan {
         let mut previous = previous.map(|it| Cursor::under(store, "", &View::of(it)));
         let mut has_backup = false;
         let mut suspects = Vec::new();
-        let mut rows = Cursor::under(store, &root.top, &View::default());
+        // A backup need not send again what an interrupted run or an earlier snapshot has.
+        let view = View {
+            with_former: mode == Mode::Backup,
+            ..View::default()
+        };
+        let mut rows = Cursor::under(store, &root.top, &view);
         let is_meant = |row: &StoredFile| !root.is_file() || row.path == root.top;
         while let Some(stored) = rows.next().await?.filter(is_meant) {
             has_backup |= stored.is_only_backed_up || stored.attributes.is_some();

@@ -74,6 +74,8 @@ fn view_of<'a>(index: &'a Index, request: &ListStored) -> View<'a> {
     let at = request.at.filter(|_| !request.versions);
     if request.stored_only {
         View::stored(index, at)
+    } else if request.with_former {
+        View::new(index, &request.prefix, at).with_former()
     } else {
         View::new(index, &request.prefix, at)
     }

@@ -17,8 +17,7 @@ use pocketmesh_io::blocking;
 use pocketmesh_storage::{
     Index, Locker,
     snapshots::{
-        self, Attributes, Contents, Difference, Item, Keep, Recording, Row, Run, Showing, Snapshot,
-        Source,
+        self, Attributes, Contents, Difference, Item, Keep, Recording, Row, Run, Snapshot, Source,
     },
 };
 use pocketmesh_types::{UnixTime, limits, text::excerpt};
@@ -114,11 +113,7 @@ pub async fn record(locker: Arc<Locker>, lines: Chunks) -> Answer<api::Snapshot>
         source: source_of(&locker, request.of)?,
         series: request.series,
         utc_offset: request.utc_offset,
-        showing: match request.view {
-            SnapshotView::Stored => Showing::Stored,
-            SnapshotView::Adding => Showing::Adding,
-            SnapshotView::Replacing => Showing::Replacing,
-        },
+        is_in_view: matches!(request.view, SnapshotView::Replacing),
     };
     let mut recording = Recording::new(&locker, run).map_err(failure)?;
     for done in (0..request.rows).step_by(ROWS_MAX) {

@@ -1477,6 +1477,7 @@ class ListStored(TypedDict):
     snapshot: NotRequired[str | None]
     stored_only: NotRequired[bool]
     versions: NotRequired[bool]
+    with_former: NotRequired[bool]
 
 
 class LockerHealth(TypedDict):

@@ -65,8 +65,8 @@ pub struct Record {
     pub order: UnixTime,
     /// Whether `order` is stored. If not, `time` stands in for it.
     pub(crate) has_order: bool,
-    /// The [view](crate::View) shows the snapshots of its path from this order on. `None` if the
-    /// run has stored its files too.
+    /// `None` if the run has stored its files too, so that the [view](crate::View) does without
+    /// the snapshot. The time has no meaning.
     pub(crate) view_from: Option<UnixTime>,
 }
 
@@ -166,9 +166,11 @@ impl Record {
         self.view_from.is_some()
     }
 
-    /// Whether its run, or one before it, has taken an earlier snapshot out of the view.
-    pub(crate) fn hides(&self, earlier: &Self) -> bool {
-        self.source.path == earlier.source.path && self.view_from > Some(earlier.order)
+    /// Whether a path is its top, or below it.
+    pub(crate) fn covers(&self, path: &str) -> bool {
+        let top = &self.source.path;
+        let is_folder = top.is_empty() || top.ends_with('/');
+        path == top || (is_folder && path.starts_with(top))
     }
 
     /// An empty folder may be a missing disk.

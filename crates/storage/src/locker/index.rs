@@ -295,7 +295,7 @@ impl Index {
 
     /// The changes that remove these paths, as far as they exist. Snapshots keep their copies.
     pub fn removals(&self, paths: impl IntoIterator<Item = String>) -> Vec<Change> {
-        let view = View::new(self, "", None);
+        let view = View::new(self, "", None).with_former();
         let folders = Vec::from_iter(self.staged_folders());
         let mut changes = Vec::new();
         for path in paths {

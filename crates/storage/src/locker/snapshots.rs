@@ -27,7 +27,7 @@ pub(crate) use pins::Pins;
 pub use pins::{pin, unpin};
 pub(crate) use pruning::spare_protected;
 pub use pruning::{keep_forever, prune};
-pub use recording::{Recording, Run, Showing};
+pub use recording::{Recording, Run};
 
 use super::{Locker, index::Index, retention::Retention};
 use crate::{
@@ -140,6 +140,10 @@ pub(super) fn is_record(path: &str) -> bool {
     [RECORDS, HOLDS, KEPT, PRUNED]
         .iter()
         .any(|it| path.starts_with(it))
+}
+
+pub(super) fn is_held(index: &Index, id: &str) -> bool {
+    index.present_since(&format!("{HOLDS}{id}"), None).is_some()
 }
 
 /// A listed snapshot, or one that was pruned lately.

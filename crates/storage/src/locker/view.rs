@@ -1,8 +1,9 @@
 //! The files that people and programs see. specs/protocol/backups.md §2.
 //!
-//! A path may be stored, wait for a snapshot, and be in snapshots. The latest of these shows. A
-//! backup thus needs no second copy in the index, and its bytes go with their last snapshot.
+//! A path may be stored, wait for a snapshot, and be in snapshots. Of a backup, only the last
+//! snapshot shows. It needs no second copy in the index, so bytes go with their last snapshot.
 
+mod last;
 mod paths;
 
 use super::{
@@ -25,6 +26,10 @@ pub struct View<'a> {
     at: Option<UnixTime>,
     /// The newest first.
     layers: Vec<Layer<'a>>,
+    /// The positions of the layers that may have newer files than the last of their folder.
+    rivals: Vec<usize>,
+    /// Whether each path shows its latest version in any snapshot or unfinished backup.
+    has_former: bool,
     /// The folders whose backups have files waiting.
     staged: Vec<&'a str>,
     decoder: Decoder<'a>,
@@ -52,7 +57,18 @@ impl<'a> View<'a> {
         view.layers = known.map(Layer::new).collect();
         view.layers.sort_by_key(|it| Reverse(it.record.order));
         view.staged = index.staged_folders().filter(|it| overlaps(it)).collect();
+        if at.is_none() {
+            view.rivals = last::rivals(index, &view.layers);
+        }
         view
+    }
+
+    /// Adds the files that only earlier snapshots or an unfinished backup have. Its folders are
+    /// mixtures of several times.
+    #[must_use]
+    pub fn with_former(mut self) -> Self {
+        self.has_former = true;
+        self
     }
 
     /// It leaves out what only backups have.
@@ -61,6 +77,8 @@ impl<'a> View<'a> {
             index,
             at,
             layers: Vec::new(),
+            rivals: Vec::new(),
+            has_former: false,
             staged: Vec::new(),
             decoder: Decoder::new(&index.pages),
             folder_rivals: RefCell::default(),
@@ -77,6 +95,8 @@ impl<'a> View<'a> {
                         attributes: later.file.attributes,
                         ..stored.file
                     };
+                } else if !self.has_former && last::is_newer(&stored.file, &later.file) {
+                    later.file = stored.file;
                 }
                 later
             }
@@ -140,6 +160,7 @@ impl<'a> View<'a> {
         all.sort_by_key(|(file, _)| Reverse(file.stored));
         if let Some((_, removed @ None)) = all.first_mut()
             && self.get(path).is_none()
+            && self.waiting(path).next().is_none()
         {
             *removed = self.removal_date(path);
         }
@@ -198,15 +219,29 @@ impl<'a> View<'a> {
     /// The latest that a backup has found at a path, if that was after `since`.
     fn backed_up(&self, path: &str, since: UnixTime) -> Option<Candidate> {
         let later = self.layers.iter();
-        let later = later.take_while(|it| it.record.order > since);
-        let mut shown = later.filter(|it| !it.is_pruned || self.at.is_some());
-        let recorded = shown.find_map(|layer| self.candidate(layer, path));
-        let all = self.waiting(path).chain(recorded);
+        let mut later = later.take_while(|it| it.record.order > since);
+        let recorded = if self.has_former {
+            let mut shown = later.filter(|it| !it.is_pruned || self.at.is_some());
+            shown.find_map(|layer| self.candidate(layer, path))
+        } else {
+            later.next().and_then(|_| self.last_version(path))
+        };
+        let waiting = self.waiting(path).filter(|_| self.shows_waiting(path));
+        let all = waiting.chain(recorded);
         let latest = all
             .filter(|it| it.order > since)
             .max_by_key(|it| it.order)?;
-        let removed = self.index.marked(&format!("{GONE}{path}"), self.at);
-        (removed < Some(latest.order)).then_some(latest)
+        (!self.is_removed(path, latest.order)).then_some(latest)
+    }
+
+    /// Whether a command has removed a path after a backup has found it.
+    fn is_removed(&self, path: &str, found: UnixTime) -> bool {
+        self.index.marked(&format!("{GONE}{path}"), self.at) >= Some(found)
+    }
+
+    /// The files of an unfinished backup do not mix with those of a snapshot.
+    fn shows_waiting(&self, path: &str) -> bool {
+        self.has_former || self.covering(path).next().is_none()
     }
 
     fn candidate(&self, layer: &Layer<'_>, path: &str) -> Option<Candidate> {
@@ -221,11 +256,7 @@ impl<'a> View<'a> {
             return (is_new && Some(order) <= self.at).then_some(Candidate { order, file });
         }
         let order = record.order;
-        let mut later = self.layers.iter().take_while(|it| it.record.order > order);
-        let is_deleted = later.any(|it| {
-            self.was_made(it) && it.record.hides(record) && !it.has_missed(&self.decoder, path)
-        });
-        (!is_deleted).then_some(Candidate { order, file })
+        Some(Candidate { order, file })
     }
 
     /// The last snapshot of a series at the view's time.
@@ -278,7 +309,7 @@ impl<'a> View<'a> {
             let mut files = self.index.under(&prefix);
             self.index.present_since(&files.next()?.path, self.at)
         });
-        firsts.max()
+        firsts.max().filter(|_| self.shows_waiting(folder))
     }
 
     fn file_found_at(&self, name: &str) -> Option<UnixTime> {

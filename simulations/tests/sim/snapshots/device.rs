@@ -11,7 +11,7 @@ use pocketmesh_backup::{
     Result,
     download::Downloads,
     get::Fetcher,
-    listing::{self, View},
+    listing::{self, Found, View},
     paths,
     put::{self, Folders, Options, Run},
     serve,
@@ -124,23 +124,21 @@ impl Device {
 
     /// `get --snapshot`. Returns the paths that it names as unread, and allows no other problem.
     pub async fn get(&self, snapshot: &Snapshot, folder: &str, target: &Path) -> BTreeSet<PathBuf> {
-        self.fetch(View::of(snapshot), folder, target).await
+        let found = listing::find(&self.store(), folder, true, View::of(snapshot)).await;
+        self.fetch(&found.unwrap(), folder, target).await
     }
 
-    /// The same for any view.
-    pub async fn fetch(&self, view: View, folder: &str, target: &Path) -> BTreeSet<PathBuf> {
+    /// The same for any files.
+    pub async fn fetch(&self, found: &Found, folder: &str, target: &Path) -> BTreeSet<PathBuf> {
         let store = self.store();
-        let found = listing::find(&store, folder, true, view.clone())
-            .await
-            .unwrap();
         let downloads = Downloads::new(&store, Some(Duration::from_secs(10)))
             .await
             .unwrap();
-        let fetcher = Fetcher::new(&downloads, &found, target, false);
+        let fetcher = Fetcher::new(&downloads, found, target, false);
         let problems = fetcher.run().await.unwrap().problems;
         let unread = problems.iter().map(|problem| {
             let Some((path, _)) = problem.split_once(": the backup could not read it") else {
-                panic!("{problem}, in {view:?}");
+                panic!("{problem}, in {:?}", found.view);
             };
             paths::local(&path[folder.len()..]).unwrap()
         });

@@ -1,6 +1,6 @@
 //! Retention and holds, as specs/protocol/backups.md §4 and §5 state them.
 
-use super::{copy::PlainCopy, model::Ids};
+use super::{copy::PlainCopy, model::Ids, programs::DATABASE};
 use jiff::{Timestamp, tz::TimeZone};
 use pocketmesh_api::snapshot::Snapshot;
 use pocketmesh_types::UnixTime;
@@ -71,7 +71,11 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy, is_handover: bool) -> Option<bool
         }
         new.file(path) != Some(bytes) && !is_log(path) && !arrived.iter().any(|it| it.1 == bytes)
     });
-    let (replaced, vanished): (BTreeMap<_, _>, _) = lost.partition(|it| new.file(it.0).is_some());
+    let (mut replaced, vanished): (BTreeMap<_, _>, _) =
+        lost.partition(|it| new.file(it.0).is_some());
+    // A valid database is no loss, but only a run that sends it has checked it.
+    replaced.remove(Path::new(DATABASE));
+    let has_database = old.file(Path::new(DATABASE)).is_some();
     // The other name of a hard link changes with it, and so may count as its new place.
     let mut contents = vanished.values().chain(replaced.values());
     if contents.any(|lost| old.is_linked(lost)) {
@@ -81,6 +85,10 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy, is_handover: bool) -> Option<bool
     let bytes: usize = old.files().map(|it| it.1.len()).sum();
     let vanished_bytes: usize = vanished.values().map(|it| it.len()).sum();
     let is_much = 4 * vanished.len() >= files || 4 * vanished_bytes >= bytes.max(1);
+    // In a snapshot, the database has the pages of its log too.
+    if has_database && is_much && vanished.len() >= 3 && 4 * vanished.len() < files {
+        return None;
+    }
     let mut folders = vanished.keys().flat_map(|it| it.ancestors().skip(1));
     if (vanished.len() >= 3 && is_much)
         || (replaced.len() >= 10 && 4 * replaced.len() >= files)
@@ -89,8 +97,13 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy, is_handover: bool) -> Option<bool
     {
         return Some(true);
     }
-    let are_all = files >= 3 && replaced.len() == files;
-    (replaced.len() < 10 && !are_all && replaced.len() + vanished.len() < 20).then_some(false)
+    // Some of them may be older versions.
+    if is_handover && !replaced.is_empty() {
+        return None;
+    }
+    let replaced = replaced.len() + usize::from(has_database);
+    let are_all = files >= 3 && replaced == files;
+    (replaced < 10 && !are_all && replaced + vanished.len() < 20).then_some(false)
 }
 
 fn is_log(path: &Path) -> bool {

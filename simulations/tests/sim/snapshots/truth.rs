@@ -22,8 +22,6 @@ pub struct Truth {
     pub rows: RangeInclusive<u64>,
     /// Whether another command has taken stored files away meanwhile. They may be unread then.
     pub is_disturbed: bool,
-    /// Whether the run has warned that a folder kept moving.
-    pub has_warned: bool,
 }
 
 impl Truth {
@@ -46,9 +44,9 @@ impl Truth {
     /// Judges a restored folder, and the paths that `get` has named as unread.
     pub fn check_files(&self, restored: &Path, unread: &BTreeSet<PathBuf>) {
         let restored = PlainCopy::of(restored);
-        // A log that comes or goes changes the time of its folder.
+        // SQLite judges the database. A log that comes or goes changes the time of its folder.
         let is_written =
-            |path: &Path| self.writes() > 0 && (is_of_database(path) || path.is_empty());
+            |path: &Path| is_of_database(path) || (self.writes() > 0 && path.is_empty());
         let is_exempt = |path: &Path| unread.contains(path) || is_written(path);
         if !self.later.is_empty() {
             return self.check_mixture(&restored, unread, is_exempt);
@@ -58,8 +56,7 @@ impl Truth {
             "it names only {unread:?}"
         );
         for path in unread.difference(&self.copy.unread) {
-            let is_busy = self.writes() >= 3 && is_of_database(path);
-            assert!(self.is_disturbed || is_busy, "{path:?} was readable");
+            assert!(self.is_disturbed, "{path:?} was readable");
         }
         self.copy.assert_equals(&restored, is_exempt);
     }
@@ -75,8 +72,8 @@ impl Truth {
             let was_locked = self
                 .states()
                 .any(|it| it.unread.iter().any(|it| path.starts_with(it)));
-            let is_busy = (path.starts_with(REPOSITORY) && self.later.len() >= 5)
-                || (is_of_database(path) && self.writes() >= 3);
+            let has_moved = self.states().any(|it| !it.nodes.contains_key(path));
+            let is_busy = (path.starts_with(REPOSITORY) || has_moved) && self.later.len() >= 5;
             assert!(
                 self.is_disturbed || was_locked || is_busy,
                 "{path:?} was readable"
@@ -101,13 +98,13 @@ impl Truth {
             let has_them = |copy: &PlainCopy| copy.files().any(|it| it.1 == bytes);
             let has_moved =
                 bytes.len() > 100 && bytes.iter().any(|&it| it > 3) && self.states().all(has_them);
-            if has_moved && unread.is_empty() && !self.has_warned {
+            if has_moved && unread.is_empty() {
                 assert!(has_them(restored), "{path:?} is under none of its names");
             }
         }
     }
 
-    pub fn check_database(&self, restored: &Path, sqlite: &Sqlite) {
+    fn check_database(&self, restored: &Path, sqlite: &Sqlite) {
         if self.copy.nodes.contains_key(Path::new(DATABASE)) {
             let rows = sqlite.tell(Verb::Check, restored);
             assert!(self.rows.contains(&rows), "{rows} rows of {:?}", self.rows);

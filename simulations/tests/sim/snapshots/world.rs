@@ -18,15 +18,16 @@ use crate::histories::{
     owner::Access,
 };
 use parking_lot::Mutex;
-use pocketmesh_api::snapshot::Snapshot;
+use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_backup::{
-    Error, Report, Settings,
+    Error, Report, Settings, latest,
     listing::{self, View},
     put::{Mode, Options, Run},
     serve,
 };
 use pocketmesh_types::rental::DAY;
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
@@ -49,7 +50,8 @@ pub struct World<'a> {
     begun: Vec<Option<(Run, Truth)>>,
     /// The one whose restore was interrupted.
     restoring: Option<Snapshot>,
-    has_merged: bool,
+    /// Whether `put` or `rm` has changed the stored folder.
+    is_edited: bool,
     model: Model,
     sqlite: &'a Sqlite,
     rows: AtomicU64,
@@ -73,7 +75,7 @@ impl<'a> World<'a> {
             device,
             begun: Vec::new(),
             restoring: None,
-            has_merged: false,
+            is_edited: false,
             model: Model::default(),
             sqlite,
             rows: AtomicU64::new(0),
@@ -100,6 +102,7 @@ impl<'a> World<'a> {
             Step::Finish(fate) => self.finish(fate).await,
             Step::Put(source) => self.put(source).await,
             Step::Remove(folder) => {
+                self.is_edited = true;
                 self.device.remove(folder).await;
                 self.disturb();
             }
@@ -143,6 +146,10 @@ impl<'a> World<'a> {
             }
         }
         self.model.check(&self.device.snapshots());
+        if let Step::Finish(_) | Step::Put(_) | Step::Remove(_) | Step::Cancel | Step::Merge = step
+        {
+            self.check_plain_get().await;
+        }
     }
 
     /// A change of the folder, or else a commit.
@@ -178,9 +185,8 @@ impl<'a> World<'a> {
         }
     }
 
-    /// `None` if `--delete` refuses an empty source.
+    /// `None` if it refuses an empty source.
     async fn prepare(&self, source: &str, mode: Mode, settings: Settings) -> Option<Run> {
-        let delete = settings.delete;
         let options = Options {
             source: self.root.path().join(source),
             path: Some(source.into()),
@@ -192,12 +198,13 @@ impl<'a> World<'a> {
         };
         let is_empty = options.source.read_dir().unwrap().next().is_none();
         match self.device.prepare(&options).await {
-            Err(Error::Usage(_)) if delete && is_empty => None,
+            Err(Error::Usage(_)) if is_empty => None,
             prepared => Some(prepared.unwrap()),
         }
     }
 
-    async fn put(&self, source: &str) {
+    async fn put(&mut self, source: &str) {
+        self.is_edited = true;
         let settings = Settings {
             delete: true,
             ..Settings::default()
@@ -215,7 +222,6 @@ impl<'a> World<'a> {
             source: self.root.path().join(source),
             copy: PlainCopy::of(&self.root.path().join(source)),
             later: Vec::new(),
-            has_warned: false,
             keep,
             rows: rows..=rows,
             is_disturbed: false,
@@ -279,10 +285,6 @@ impl<'a> World<'a> {
             let new = new.expect("the snapshot of a finished run is listed");
             assert_eq!(report.snapshot.as_ref().unwrap().id, new.id);
             assert_eq!(report.problems.is_empty(), new.unread == 0);
-            truth.has_warned = report
-                .warnings
-                .iter()
-                .any(|it| it.contains("moved whenever"));
         }
         let Some(new) = new else { return };
         assert!((began..=self.mesh.now()).contains(&new.time));
@@ -293,71 +295,80 @@ impl<'a> World<'a> {
         self.model.add(new.clone(), truth, &listed, self.tally);
         if !self.is_offline() {
             self.verify(new).await;
-            self.verify_view(new).await;
+            self.verify_plain_get(new).await;
         }
     }
 
-    /// Right after a run, a plain `get` gives all files of its snapshot, and no file in the way of
-    /// another. What else it gives is stored, or in a listed snapshot, or waits for one.
-    async fn verify_view(&mut self, snapshot: &Snapshot) {
+    async fn rows(&self, snapshot: &Snapshot) -> Vec<StoredFile> {
         let store = self.device.store();
-        let find = async |view| {
-            listing::find(&store, &snapshot.path, true, view)
-                .await
-                .unwrap()
-                .files
+        let found = listing::find(&store, &snapshot.path, true, View::of(snapshot)).await;
+        found.unwrap().files
+    }
+
+    /// At any time, a plain `get` of the home fails, or gives its last snapshot. Only the owner's
+    /// `put` and `rm` may take files out of that, or replace it as a whole.
+    async fn check_plain_get(&mut self) {
+        let listed = self.device.snapshots();
+        let homes = listed.iter().filter(|it| it.path == "home/");
+        let Some(last) = homes.max_by_key(|it| it.order) else {
+            return;
         };
-        let (shown, own) = (find(View::default()).await, find(View::of(snapshot)).await);
-        for file in own.iter().filter(|it| it.problem.is_none()) {
-            let same = shown.iter().find(|it| it.path == file.path);
-            assert_eq!(
-                same.map(|it| (&it.etag, it.mode)),
-                Some((&file.etag, file.mode)),
-                "{}",
-                file.path
-            );
-        }
-        let mut recorded = Vec::new();
-        for other in self.device.snapshots() {
-            let rows = listing::find(&store, "", true, View::of(&other))
-                .await
-                .unwrap()
-                .files;
-            recorded.extend(rows.into_iter().map(|it| (it.path, it.etag)));
-        }
-        let of_snapshots = shown
-            .iter()
-            .filter(|it| it.is_only_backed_up && it.attributes.is_some());
-        for file in of_snapshots {
+        let latest = match latest::find(&self.device.store(), "home", None).await {
+            Err(Error::Usage(_)) if self.is_edited => return,
+            latest => latest.unwrap(),
+        };
+        let files = latest.found.files;
+        if !latest.problems.is_empty() {
+            let is_alone = |it: &Snapshot| it.path == last.path && it.device == last.device;
             assert!(
-                recorded.contains(&(file.path.clone(), file.etag.clone())),
-                "{}",
-                file.path
+                self.is_edited || !listed.iter().all(is_alone),
+                "{:?}",
+                latest.problems
             );
-            self.tally.note(
-                "view with a deleted file",
-                own.iter().all(|it| it.path != file.path),
-            );
+            return self.tally.note("plain get that fails", true);
         }
-        // After a merge, `put` may have stored a file on one side, and a folder on the other.
-        let stored = Vec::from_iter(shown.iter().filter(|it| !it.is_only_backed_up));
-        let is_folder_too = |name: &str| {
-            stored
-                .iter()
-                .any(|it| it.path.starts_with(&format!("{name}/")))
-        };
-        if stored.iter().any(|it| is_folder_too(&it.path)) && self.has_merged {
+        if self.is_edited && files.iter().all(|it| !it.is_only_backed_up) {
             return;
         }
-        let target = self.root.path().join("restored");
-        self.device
-            .fetch(View::default(), &snapshot.path, &target)
-            .await;
-        if snapshot.unread == 0 {
-            let truth = self.model.truth(&snapshot.id).unwrap();
-            truth.check_database(&target, self.sqlite);
+        let versions = |files: Vec<StoredFile>| {
+            BTreeSet::from_iter(files.into_iter().map(|it| (it.path, it.etag, it.mode)))
+        };
+        let given = versions(files);
+        let recorded = versions(self.rows(last).await);
+        assert!(given.is_subset(&recorded), "{given:?} is a mixture");
+        assert!(self.is_edited || given == recorded, "{given:?} lacks files");
+    }
+
+    /// Right after a run, a plain `get` writes the folder as it was, even if it reports other files.
+    /// A file that only the run before has is found by its name.
+    async fn verify_plain_get(&mut self, snapshot: &Snapshot) {
+        let store = self.device.store();
+        let latest = latest::find(&store, &snapshot.path, None).await.unwrap();
+        let found = latest.found;
+        if found.files.iter().all(|it| !it.is_only_backed_up) {
+            return assert!(self.is_edited);
         }
+        let target = self.root.path().join("restored");
+        let unread = self.device.fetch(&found, &snapshot.path, &target).await;
+        assert_eq!(snapshot.unread, unread.len() as u64);
+        let truth = self.model.truth(&snapshot.id).unwrap();
+        truth.check_files(&target, &unread);
         folder::remove(&target);
+        self.tally.note("plain get", true);
+
+        let listed = self.device.snapshots();
+        let is_earlier = |it: &&Snapshot| it.has_series_of(snapshot) && it.id != snapshot.id;
+        let Some(earlier) = listed.iter().rfind(is_earlier) else {
+            return;
+        };
+        let is_deleted = |row: &StoredFile| {
+            !row.path.ends_with('/') && found.files.iter().all(|it| it.path != row.path)
+        };
+        if let Some(row) = self.rows(earlier).await.into_iter().find(is_deleted) {
+            let named = latest::find(&store, &row.path, None).await;
+            let is_found = named.is_ok_and(|it| it.is_former && it.found.files[0].etag == row.etag);
+            self.tally.note("deleted file by its name", is_found);
+        }
     }
 
     async fn begin_restore(&mut self, turns: u64, pins: bool) {
@@ -508,7 +519,6 @@ impl<'a> World<'a> {
 
     async fn merge(&mut self) {
         self.device.owner.check(false).await;
-        self.has_merged = true;
         self.model.on_merged(&self.device.snapshots());
         let history = self.device.owner.locker().tenancy().history();
         self.tally.note("merge", history.merged.is_some());

@@ -20,7 +20,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_backup::{Report, download::Downloads, get::Fetcher, listing::Found, paths};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashSet},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -52,15 +52,19 @@ async fn get_several(context: &Context, args: &Get, tops: &BTreeSet<&str>) -> Ou
     let above = paths::folder(paths::typed(&args.path));
     let mut total = Report::default();
     // Nothing is written unless each backup has a snapshot of that time.
-    let mut parts = Vec::new();
+    let mut parts = Vec::<(PathBuf, State)>::new();
     for &top in tops {
-        // No folder is ever a mixture of two snapshots.
-        if let Some(outer) = paths::folders_of(top).find(|it| *it != top && tops.contains(it)) {
-            total.warnings.push(format!(
-                "{top} comes only as the snapshot of {outer} has it; its own backup may have more"
-            ));
-        } else if let Some(inside) = paths::local(&top[above.len()..]) {
-            parts.push((inside, State::find(context, top, true, &args.when).await?));
+        if let Some(inside) = paths::local(&top[above.len()..]) {
+            let state = State::find(context, top, true, &args.when).await?;
+            // No folder is ever a mixture of two snapshots.
+            let has_top = |other: &&State| {
+                let mut files = other.found.files.iter();
+                files.any(|file| paths::folder(&file.path) == paths::folder(top))
+            };
+            match parts.iter().map(|part| &part.1).find(has_top) {
+                Some(outer) => total.problems.extend(lacking(outer, &state)),
+                None => parts.push((inside, state)),
+            }
         } else {
             total
                 .problems
@@ -82,9 +86,23 @@ async fn get_several(context: &Context, args: &Get, tops: &BTreeSet<&str>) -> Ou
     conclude(context, &total, &target)
 }
 
+/// A problem if the snapshot of an outer folder lacks files of the one that is meant for an inner.
+fn lacking(outer: &State, inner: &State) -> Option<String> {
+    let files = outer.found.files.iter();
+    let versions = HashSet::<_>::from_iter(files.map(|file| (&file.path, &file.etag)));
+    let files = inner.found.files.iter();
+    let lacking = files.filter(|file| !versions.contains(&(&file.path, &file.etag)));
+    let files = paths::some(lacking.map(|file| &*file.path))?;
+    Some(format!(
+        "{files} that only the backup of an inner folder has in that version; fetch that folder \
+         with --snapshot {}",
+        inner.snapshot.as_ref()?.id
+    ))
+}
+
 async fn get_one(context: &Context, args: &Get) -> Outcome {
-    let state = State::find(context, &args.path, true, &args.when).await?;
-    let mut warnings = state.leftovers(context, &args.path).await?;
+    let state = State::to_fetch(context, &args.path, &args.when).await?;
+    let mut warnings = state.holds(context, &args.path).await?;
     warnings.extend(state.substitutes(context).await?);
     let found = &state.found;
     let log = found.missing_log(&context.client()).await?.map(|log| {
@@ -97,13 +115,17 @@ async fn get_one(context: &Context, args: &Get) -> Outcome {
         )
     });
     if found.folder.is_none() && args.target.as_ref().is_some_and(|it| *it == *"-") {
-        tally::warn(warnings.into_iter().chain(log));
+        tally::warn(warnings);
+        if let Some(log) = log {
+            return Err(sync::partial(log));
+        }
         return pinned(context, found, print(context, found, args.how)).await;
     }
     let target = target(args, found.folder.is_some())?;
     let mut report = fetch(context, found, &target, args.how).await?;
     report.snapshot = state.snapshot;
     report.problems.splice(..0, state.gap.or(log));
+    report.problems.extend(state.problems);
     report.warnings.extend(warnings);
     conclude(context, &report, &target)
 }

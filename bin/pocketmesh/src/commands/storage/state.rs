@@ -9,7 +9,7 @@ use crate::{
 };
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{
-    Error as BackupError,
+    Error as BackupError, latest,
     listing::{self, Found, View},
     paths, series,
 };
@@ -26,6 +26,8 @@ pub struct State {
     pub snapshot: Option<Snapshot>,
     /// Says that files may be missing, if the time is beyond the retention.
     pub gap: Option<String>,
+    /// Why `get` gives less than the storage has of the path.
+    pub problems: Vec<String>,
 }
 
 /// A device that only reads would otherwise learn of changes once an hour.
@@ -37,17 +39,41 @@ pub async fn refresh(context: &Context) -> Result<(), Error> {
     Ok(())
 }
 
+async fn prepare(context: &Context, when: &When) -> Result<(), Error> {
+    if when.at > Some(pocketmesh_io::now() + AHEAD_MAX) {
+        context.note("that time is still to come: --at is in UTC");
+    }
+    refresh(context).await
+}
+
 impl State {
+    /// Unlike a listing, it finds deleted files, and takes a backed-up folder from one snapshot.
+    pub async fn to_fetch(context: &Context, path: &str, when: &When) -> Result<Self, Error> {
+        if when.snapshot.is_some() {
+            return Self::find(context, path, true, when).await;
+        }
+        prepare(context, when).await?;
+        let latest = latest::find(&context.client(), path, when.at).await?;
+        if latest.is_former {
+            context.note(one_line(&format!(
+                "the last snapshot lacks {path}: this is the last version that a backup has stored"
+            )));
+        }
+        Ok(Self {
+            gap: gap(context, &latest.found).await,
+            found: latest.found,
+            snapshot: None,
+            problems: latest.problems,
+        })
+    }
+
     pub async fn find(
         context: &Context,
         path: &str,
         recursive: bool,
         when: &When,
     ) -> Result<Self, Error> {
-        if when.at > Some(pocketmesh_io::now() + AHEAD_MAX) {
-            context.note("that time is still to come: --at is in UTC");
-        }
-        refresh(context).await?;
+        prepare(context, when).await?;
         let client = context.client();
         let mut snapshot = None;
         if let Some(name) = &when.snapshot {
@@ -68,6 +94,7 @@ impl State {
         let view = View {
             at: when.at,
             snapshot: snapshot.as_ref().map(|it| it.id.clone()),
+            with_former: false,
         };
         let found = match (
             listing::find(&client, path, recursive, view).await,
@@ -90,6 +117,7 @@ impl State {
             found,
             snapshot,
             gap,
+            problems: Vec::new(),
         })
     }
 
@@ -116,36 +144,15 @@ impl State {
         Ok(sentences)
     }
 
-    /// Warnings about present files that the last run of their backup did not find, or found damaged.
-    pub async fn leftovers(&self, context: &Context, path: &str) -> Result<Vec<String>, Error> {
+    /// Warnings that the last backup of present files may have found them damaged.
+    pub async fn holds(&self, context: &Context, path: &str) -> Result<Vec<String>, Error> {
         if self.snapshot.is_some() || self.found.view.at.is_some() {
             return Ok(Vec::new());
         }
-        let warning = |(snapshot, unseen): (Snapshot, Vec<&str>)| {
-            let files = paths::some(unseen.into_iter())?;
-            let is_inside =
-                self.found.folder.is_some() && listing::covers(&snapshot, paths::typed(path));
-            let top = if is_inside {
-                paths::typed(path)
-            } else {
-                &snapshot.path
-            };
-            Some(format!(
-                "this brings back {files} that the last backup, of {}, did not find; `{} storage \
-                 get '/{}' NEW_FOLDER --snapshot {}` gives the folder as it was",
-                local_time::shown(snapshot.time),
-                context.program,
-                top.replace('\'', "'\\''"),
-                snapshot.id
-            ))
-        };
-        let unseen = self.found.unseen(&context.client()).await?;
-        let mut warnings = Vec::from_iter(unseen.into_iter().filter_map(warning));
         let path = paths::typed(path);
         let overlaps =
             |it: &Snapshot| listing::covers(it, path) || it.path.starts_with(&paths::folder(path));
-        warnings.extend(snapshots::holds(context, overlaps).await?);
-        Ok(warnings)
+        snapshots::holds(context, overlaps).await
     }
 }
 

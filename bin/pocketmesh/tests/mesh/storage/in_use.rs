@@ -30,7 +30,7 @@ fn bytes_go_with_their_last_snapshot(scene: &Scene) -> Vec<String> {
     };
     let all = Vec::from_iter((10..20).map(run));
     assert_eq!(ids(scene, "dumps"), all[8..]);
-    assert_eq!(shown(scene, "dumps"), ["dumps/18", "dumps/19"]);
+    assert_eq!(shown(scene, "dumps"), ["dumps/19"]);
     let held = || {
         scene.locker(OWNER)["keepers"][0]["held"]
             .as_u64()
@@ -117,7 +117,7 @@ fn the_view_answers_like_a_stored_folder(scene: &Scene) {
     scene.write("v/a", b"edited");
     fs::remove_file(scene.path("v/b")).expect("removed");
     let second = back_up(scene, "v");
-    assert_eq!(dates()[1..], before[1..]);
+    assert_eq!(dates()[1..], before[2..]);
     scene.fails(
         OWNER,
         "storage get v/b - --snapshot latest",
@@ -133,11 +133,11 @@ fn the_view_answers_like_a_stored_folder(scene: &Scene) {
         2
     );
     scene.fails(OWNER, "storage rm v/c", 0, "snapshots keep their copies");
-    assert_eq!(shown(scene, "v"), ["v/a", "v/b", "v/d"]);
+    assert_eq!(shown(scene, "v"), ["v/a", "v/d"]);
     assert_eq!(scene.json(OWNER, "storage put v/d v/d")["files"], 1);
     scene.write("note", b"put");
     scene.ok(OWNER, "storage put note storage:v/");
-    let third = back_up(scene, "v --delete");
+    let third = back_up(scene, "v");
     assert_eq!(shown(scene, "v"), ["v/a", "v/c", "v/d", "v/note"]);
     assert_contains(
         &scene.ok(OWNER, "storage status"),
@@ -318,29 +318,24 @@ fn links_to_other_folders_are_named(scene: &Scene) {
     scene.write("card/photo", b"photo");
     fs::create_dir(scene.path("shared")).expect("made");
     symlink("../card", scene.path("shared/dcim")).expect("made");
-    scene.fails(
-        OWNER,
-        "storage backup shared",
-        0,
-        "shared/dcim is stored only as a link",
-    );
-    assert_contains(
-        &scene.json(OWNER, "storage backup shared")["warnings"].to_string(),
-        "has only links",
-    );
+    for words in ["shared/dcim is stored only as a link", "has only links"] {
+        scene.fails(OWNER, "storage backup shared", 3, words);
+    }
 }
 
-/// A log that is excluded counts as unread, as a busy file does.
+/// SQLite cannot join this log with its database.
 fn an_unread_file_is_traced_to_its_last_snapshot(scene: &Scene) {
-    scene.write("u/db", b"SQLite format 3\0open");
-    scene.write("u/db-wal", b"rows");
+    scene.write("u/db", b"empty");
     let whole = back_up(scene, "u");
-    scene.fails(OWNER, "storage backup u --exclude db-wal", 3, "left out");
+    scene.write("u/db", &b"SQLite format 3\0".repeat(64));
+    scene.write("u/db-wal", b"rows");
+    scene.fails(OWNER, "storage backup u", 3, "SQLite cannot copy");
+    scene.fails(OWNER, "storage get u u1", 3, "u/db: the backup could not");
     scene.fails(
         OWNER,
         "storage get u u2 --snapshot latest",
         3,
-        &format!("with u/db-wal is {whole}"),
+        &format!("with u/db is {whole}"),
     );
 }
 

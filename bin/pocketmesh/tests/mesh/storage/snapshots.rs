@@ -71,16 +71,11 @@ fn each_run_comes_back_as_it_was(scene: &Scene) {
         scene.ok(OWNER, &format!("storage snapshots diff {first}")),
         "removed   d/gone\nchanged   d/tax/2029\n"
     );
-    scene.fails(
-        OWNER,
-        "storage get d plain",
-        0,
-        "1 file (d/gone) that the last backup",
-    );
+    scene.assert_has(OWNER, "d");
     scene.fails(
         OWNER,
         "storage get d old --snapshot latest --force",
-        0,
+        3,
         "also has 1 file (old/gone)",
     );
     scene.fails(
@@ -126,13 +121,14 @@ fn the_state_before_ransomware_is_held(scene: &Scene) {
     scene.fails(OWNER, "storage snapshots h", 2, "no snapshot has");
 }
 
+/// Earlier releases have stored logs, and so does a run if a database is encrypted.
 fn a_database_and_its_log_stay_together(scene: &Scene) {
-    scene.write("q/db", b"SQLite format 3\0open");
+    scene.write("q/db", b"open");
     scene.write("q/db-wal", b"rows");
     let open = back_up(scene, "q");
     scene.fails(OWNER, "storage get q/db alone", 3, "fetch their folder");
-    scene.fails(OWNER, "storage backup q/db", 3, "q/db-wal: it has a part");
-    scene.write("q/db", b"SQLite format 3\0closed");
+    scene.fails(OWNER, "storage get q/db -", 3, "fetch their folder");
+    scene.write("q/db", b"closed");
     fs::remove_file(scene.path("q/db-wal")).expect("removed");
     scene.fails(
         OWNER,

@@ -53,6 +53,8 @@ pub struct Comparison {
     pub changes: Changes,
     /// The same without caches.
     judged: Changes,
+    /// The files among these whose new contents have an earlier time.
+    outdated: u64,
     /// What the earlier one had outside of caches.
     before: Amount,
     /// Says which folder has lost all its files, as if its disk were missing.
@@ -105,6 +107,8 @@ impl Comparison {
                 continue;
             }
             this.judged.add_loss(&before, after.as_ref());
+            let is_older = |it: &Item| it.row.modified < before.row.modified;
+            this.outdated += u64::from(after.as_ref().is_some_and(is_older));
             for folder in folders_of(&before.row.path) {
                 let losses = folders.entry(folder.into()).or_default();
                 losses.vanished += u64::from(after.is_none());
@@ -158,9 +162,12 @@ impl Comparison {
 
     /// The reason for a hold if the later snapshot is the first of another device.
     pub fn lacking(&self) -> Option<String> {
-        let files = count(self.judged.vanished, "file");
-        (self.judged.vanished > 0)
-            .then(|| format!("another device continued the backup without {files}"))
+        let how = match (self.judged.vanished, self.outdated) {
+            (0, 0) => return None,
+            (0, files) => format!("with older versions of {}", count(files, "file")),
+            (files, _) => format!("without {}", count(files, "file")),
+        };
+        Some(format!("another device continued the backup {how}"))
     }
 
     /// Why the earlier snapshot must be held, if it must.

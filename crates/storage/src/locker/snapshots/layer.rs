@@ -49,6 +49,7 @@ impl<'a> Decoder<'a> {
 
 /// One snapshot.
 pub struct Layer<'a> {
+    pub id: &'a str,
     pub record: &'a Record,
     pub is_pruned: bool,
     ids: &'a [PageId],
@@ -60,6 +61,7 @@ impl<'a> Layer<'a> {
     pub fn new(known: Known<'a>) -> Self {
         let ids = known.entry.inline.as_ref();
         Self {
+            id: known.id,
             record: known.record,
             is_pruned: known.pruned.is_some(),
             ids: ids.map_or(&[], |ids| ids.0.as_chunks().0),
@@ -90,12 +92,14 @@ impl<'a> Layer<'a> {
         at.ok().map(|at| items[at].clone())
     }
 
-    /// Whether its run has failed to read a path, or a folder above it.
-    pub fn has_missed(&self, decoder: &Decoder<'_>, path: &str) -> bool {
-        let folders = path.match_indices('/').map(|(end, _)| &path[..=end]);
-        let mut items = folders
-            .chain([path])
-            .filter_map(|it| self.item(decoder, it));
-        self.record.unread > 0 && items.any(|it| it.row.problem.is_some())
+    /// Whether it has anything in a folder.
+    pub fn has_inside(&self, decoder: &Decoder<'_>, folder: &str) -> bool {
+        let start = format!("{folder}\0");
+        let Some(page) = self.page_from(decoder, &start) else {
+            return false;
+        };
+        let items = decoder.items(page);
+        let first = items.iter().find(|item| item.row.path >= start);
+        folder.ends_with('/') && first.is_some_and(|item| item.row.path.starts_with(folder))
     }
 }

@@ -23,18 +23,8 @@ pub struct Run {
     pub utc_offset: i32,
     /// The paths of the databases that have changed, and are not damaged.
     pub valid_databases: HashSet<String>,
-    pub showing: Showing,
-}
-
-/// How the files of a snapshot appear among the stored ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Showing {
-    /// The run has stored them itself.
-    Stored,
-    /// They are added to those of earlier snapshots.
-    Adding,
-    /// They take the place of these.
-    Replacing,
+    /// False if the run has stored its files too.
+    pub is_in_view: bool,
 }
 
 /// A snapshot under way. Nothing is changed before [`finish`](Self::finish).
@@ -44,7 +34,7 @@ pub struct Recording {
     draft: Draft,
     writer: page::Writer,
     record: Record,
-    showing: Showing,
+    is_in_view: bool,
     valid_databases: HashSet<String>,
     last_path: String,
     lost: HashSet<u64>,
@@ -89,7 +79,7 @@ impl Recording {
                 has_order: true,
                 view_from: None,
             },
-            showing: run.showing,
+            is_in_view: run.is_in_view,
             valid_databases: run.valid_databases,
             last_path: String::new(),
             lost: locker.tenancy.lost_packs(),
@@ -108,7 +98,7 @@ impl Recording {
             self.last_path.clone_from(&row.path);
         }
         let mut state = self.locker.tenancy.state();
-        let view = View::new(&state.index, &self.record.source.path, None);
+        let view = View::new(&state.index, &self.record.source.path, None).with_former();
         let items = Vec::from_iter(rows.into_iter().map(|row| self.item(&state, &view, row)));
         drop(view);
         for item in &items {
@@ -168,7 +158,7 @@ impl Recording {
             draft,
             writer,
             mut record,
-            showing,
+            is_in_view,
             valid_databases,
             lost,
             ..
@@ -184,7 +174,7 @@ impl Recording {
         let this = Arc::clone(&locker);
         let decide = move |index: &Index| {
             let mut series = Snapshot::series(index, &record.series);
-            follow(&mut record, &series, index, showing);
+            follow(&mut record, &series, index, is_in_view);
             let mut changes = Vec::new();
             record.changes.added = record.files;
             if let Some(verdict) = verdict {
@@ -217,19 +207,14 @@ fn is_lost(lost: &HashSet<u64>, extents: &[Extent]) -> bool {
 
 /// Makes `record` the next of its series. A replaced choice of what to keep applies for another
 /// week, so that the owner can take a slip back.
-fn follow(record: &mut Record, series: &[Snapshot], index: &Index, showing: Showing) {
+fn follow(record: &mut Record, series: &[Snapshot], index: &Index, is_in_view: bool) {
     record.number = series
         .iter()
         .map(|it| it.record.number + 1)
         .max()
         .unwrap_or(0);
     record.order = index.next_order(&record.source.path);
-    let before = series.iter().filter_map(|it| it.record.view_from).max();
-    record.view_from = match showing {
-        Showing::Stored => None,
-        Showing::Adding => Some(before.unwrap_or_default()),
-        Showing::Replacing => Some(record.order),
-    };
+    record.view_from = is_in_view.then_some(record.order);
     let last = series
         .iter()
         .rfind(|it| it.is_listed())

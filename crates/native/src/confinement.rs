@@ -3,7 +3,7 @@
 //! | file | owns |
 //! | --- | --- |
 //! | `view` | the files that a cell shows |
-//! | `sockets` | the device's sockets among them |
+//! | `sockets`, `private` | the device's sockets and the owner's private files among them |
 //! | `mounts` | what keeps the device's later mounts out |
 //! | `init`, `channel` | the first process of a cell, and its messages |
 //! | `restrictions` | what that process gives up before it starts the command |
@@ -14,6 +14,7 @@ mod channel;
 pub mod init;
 mod mounts;
 pub mod packages;
+mod private;
 pub mod proxy;
 #[cfg(target_os = "linux")]
 mod restrictions;

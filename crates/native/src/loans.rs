@@ -29,6 +29,9 @@ pub struct Loan {
     /// The most bytes that one task may write, that the borrower's packages may take, and that the
     /// folders which it has sent may take.
     pub disk: u64,
+    /// Whether the tasks are the owner's own, from which the system's folders hide nothing.
+    #[serde(skip)]
+    pub is_for_owner: bool,
 }
 
 impl Default for Loan {
@@ -40,6 +43,7 @@ impl Default for Loan {
             gpu: false,
             labels: BTreeSet::new(),
             disk: DEFAULT_DISK_BYTES,
+            is_for_owner: false,
         }
     }
 }

@@ -123,7 +123,7 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
 fn warning(names: &str, loan: &Loan) -> String {
     let mut text = format!(
         "The users of {names} can run any program here, confined and for free.\n  \
-         A task reads /usr, /opt and parts of /etc, and writes up to {} in its own folder.\n  \
+         A task reads /usr and parts of /etc, and writes up to {} in its own folder.\n  \
          It sees neither your home nor your processes.\n  \
          It can install Python packages from your index, even a private one.\n",
         Size(loan.disk)

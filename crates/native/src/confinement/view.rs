@@ -1,6 +1,6 @@
 //! The files that a cell shows, as arguments of bubblewrap. Whatever is not named here is absent.
 
-use super::sockets;
+use super::{private, sockets};
 use crate::{
     family,
     files::{self, Listing, Temporary},
@@ -36,9 +36,8 @@ pub const WRITABLE: [&str; 7] = [
     "/proc",
 ];
 
-const PROGRAMS: [&str; 8] = [
+const PROGRAMS: [&str; 7] = [
     "/usr",
-    "/opt",
     "/bin",
     "/sbin",
     "/lib",
@@ -46,6 +45,10 @@ const PROGRAMS: [&str; 8] = [
     "/nix/store",
     "/gnu/store",
 ];
+/// Programs keep their settings and data there too, and no package manager has set their modes.
+const ADD_ONS: &str = "/opt";
+/// The part of `/usr` that the owner fills by hand.
+const LOCAL_PROGRAMS: &str = "/usr/local";
 /// What these programs need. The rest of `/etc` may hold passwords, as `pip.conf` does.
 const SETTINGS: &str = "\
     /etc/alternatives /etc/ld.so.* /etc/localtime /etc/timezone /etc/locale.alias /etc/os-release \
@@ -103,13 +106,22 @@ impl View {
         };
         view.add_scratch()?;
         view.add_system()?;
+        if loan.is_for_owner {
+            view.add_programs(ADD_ONS.as_ref());
+        } else {
+            view.hide_private(&loan.folders);
+        }
         if loan.gpu {
             existing(GPU_DEVICES).for_each(|path| view.add("--dev-bind", &path, &path));
             existing(GPU_SETTINGS).for_each(|path| view.read(&path, &path));
         }
         view.add_lent(dir, &loan.folders);
         if sockets::are_unguarded() {
-            view.socket = sockets::bound_in(&view.lent).or_else(|| sockets::found_in(&view.lent));
+            let mut shown = view.lent.clone();
+            if loan.is_for_owner {
+                shown.push(ADD_ONS.into());
+            }
+            view.socket = sockets::bound_in(&shown).or_else(|| sockets::found_in(&view.lent));
         }
         Ok(view)
     }
@@ -247,22 +259,37 @@ impl View {
         Ok(())
     }
 
-    fn add_system(&mut self) -> io::Result<()> {
-        for path in PROGRAMS.map(Path::new) {
-            match path.canonicalize() {
-                Ok(real) if real != path && is_among_programs(&real) => {
-                    self.add(LINK, &real, path);
+    fn add_programs(&mut self, path: &Path) {
+        match path.canonicalize() {
+            Ok(real) if real != path && is_among_programs(&real) => self.add(LINK, &real, path),
+            Ok(real) => {
+                self.read(path, path);
+                if let Some(home) = own_home()
+                    && let Ok(below) = home.strip_prefix(real)
+                {
+                    self.cover(path.join(below));
                 }
-                Ok(real) => {
-                    self.read(path, path);
-                    if let Some(home) = own_home()
-                        && let Ok(below) = home.strip_prefix(real)
-                    {
-                        self.cover(path.join(below));
-                    }
-                }
-                Err(_) => {}
             }
+            Err(_) => {}
+        }
+    }
+
+    /// A task has the owner's user id, so modes alone keep nothing from it.
+    fn hide_private(&mut self, lent: &[PathBuf]) {
+        let mut settled = Vec::from([self.dir.clone()]);
+        settled.extend(own_home().into_iter().chain(lent.iter().cloned()));
+        for path in private::below(LOCAL_PROGRAMS.as_ref(), &settled) {
+            if path.is_dir() {
+                self.cover(path);
+            } else {
+                self.read(Path::new("/dev/null"), path);
+            }
+        }
+    }
+
+    fn add_system(&mut self) -> io::Result<()> {
+        for path in PROGRAMS {
+            self.add_programs(path.as_ref());
         }
         existing(SETTINGS).for_each(|path| self.read(&path, &path));
         // It lists the keys of the user.
@@ -371,7 +398,8 @@ pub fn search_path(loan: &Loan) -> Vec<PathBuf> {
     path.retain(|folder| {
         let is_private = home.as_ref().is_some_and(|home| folder.starts_with(home));
         let is_named = loan.folders.iter().any(|named| folder.starts_with(named));
-        is_named || (is_among_programs(folder) && !is_private)
+        let is_add_on = loan.is_for_owner && folder.starts_with(ADD_ONS);
+        is_named || ((is_among_programs(folder) || is_add_on) && !is_private)
     });
     for usual in ["/usr/local/bin", "/usr/bin", "/bin"].map(PathBuf::from) {
         if !path.contains(&usual) {

@@ -31,6 +31,15 @@ fn forbidden() -> Vec<(&'static str, String)> {
     vec![
         ("read the home", "cat $ROOT/../isolate.sh".into()),
         ("read other settings", "test -e /etc/shells".into()),
+        ("see /opt", "ls /opt".into()),
+        (
+            "read a private file",
+            "grep -q secret /usr/local/src/file".into(),
+        ),
+        (
+            "enter a private folder",
+            "cat /usr/local/src/folder/file".into(),
+        ),
         ("write a named folder", "echo >$ROOT/lent/table".into()),
         (
             "see the environment",
@@ -123,6 +132,18 @@ fn attempt_all() {
     };
     let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
     device.run(device.task(&pool, Some(loan.clone()))).unwrap();
+    let install = "cd /usr/local/src; echo secret | tee file >public; mkdir -m 700 folder; \
+                   cp file folder; chmod 600 file; chmod 644 public";
+    device.run(device.task(install, None)).unwrap();
+    device
+        .run(device.confined("cat /usr/local/src/public"))
+        .unwrap();
+    let own = Loan {
+        is_for_owner: true,
+        ..device.loan()
+    };
+    let line = "ls /opt && grep -q secret /usr/local/src/file";
+    device.run(device.task(line, Some(own))).unwrap();
     for (attempt, line) in forbidden() {
         device
             .run(device.task(&line, Some(loan.clone())))

@@ -21,5 +21,7 @@ while read -r path; do mount --bind disk "$path"; done <>mounts &
 # A daemon leaves 256 MiB of any disk free.
 mkdir small
 mount -t tmpfs -o size=272m,mode=777 none small
+# There the tests can install a program with its password.
+mount -t tmpfs -o mode=777 none /usr/local/src
 # A daemon may inherit a descriptor by accident.
 setpriv --inh-caps -all --ambient-caps -all "$@" 9<"$0"

@@ -164,6 +164,7 @@ pub fn terms_of_member(run: &NativeRun, peer: &Peer) -> Option<Loan> {
     is_for_mounts.then(|| Loan {
         network: true,
         gpu: true,
+        is_for_owner: true,
         disk: Loan::default()
             .disk
             .max(run.native.sent_bytes().saturating_mul(2)),

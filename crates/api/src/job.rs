@@ -36,6 +36,12 @@ pub const RESUME_JOB: Endpoint<(Job, Json<ResumeJob>), JobSummary> =
 pub const REMOVE_JOB: Endpoint<Job, ()> =
     Endpoint::post("/v1/jobs/{id}/rm", "Remove a job and its result");
 
+/// For a pipeline, whose next job needs the same software at the lenders.
+pub const DISCARD_JOB: Endpoint<Job, ()> = Endpoint::post(
+    "/v1/jobs/{id}/discard",
+    "Remove a job and its result, but nothing at lenders",
+);
+
 /// The longest update of a job.
 const LINE_BYTES_MAX: usize = 1 << 20;
 

@@ -48,6 +48,8 @@ pub struct Borrower {
     pub loan: Option<LoanTerms>,
     /// The core-seconds that the borrower's tasks have used on this device.
     pub lent_seconds: u64,
+    /// The bytes that this device keeps for it: sent files, inputs, results and Python packages.
+    pub kept_bytes: u64,
 }
 
 /// What a borrower's tasks may use, besides the system's programs.

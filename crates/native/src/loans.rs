@@ -1,6 +1,9 @@
 //! The terms of the owner's loans. specs/protocol/confinement.md §1.
 
-use crate::files;
+use crate::{
+    confinement::WORK,
+    files::{self, Temporary},
+};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -11,6 +14,8 @@ use std::{
 
 /// Room for PyTorch with its libraries for a GPU, twice. *Guess*.
 const DEFAULT_DISK_BYTES: u64 = 20 << 30;
+/// The part of a data folder with the Python environments of each borrower.
+const PACKAGES: &str = "native/packages";
 /// A task has folders of its own under these names, and the device's would open the confinement.
 const RESERVED: [&str; 4] = ["/dev", "/proc", "/sys", "/pocketmesh"];
 
@@ -48,9 +53,44 @@ impl Default for Loan {
     }
 }
 
-/// Removes a former borrower's Python environments, after its tasks have ended. May take seconds.
+/// Removes a former borrower's Python environments, while no daemon runs.
 pub fn remove_environments(dir: &Path, peer: &PeerId) -> io::Result<()> {
     files::remove(&environments(dir, peer))
+}
+
+/// Python environments that no task can find any more. Dropping this deletes them, which may take
+/// seconds.
+pub struct Discarded {
+    _folder: Temporary,
+}
+
+/// Takes a peer's environments out of use in one step, so that its next task gets whole ones.
+pub fn discard_environments(dir: &Path, peer: &PeerId) -> io::Result<Option<Discarded>> {
+    let environments = environments(dir, peer);
+    if !environments.exists() {
+        return Ok(None);
+    }
+    let folder = Temporary::new_in(&dir.join(WORK))?;
+    fs::rename(environments, folder.path().join("packages"))?;
+    Ok(Some(Discarded { _folder: folder }))
+}
+
+/// The space that a peer's environments take.
+pub fn bytes_of_environments(dir: &Path, peer: &PeerId) -> io::Result<u64> {
+    files::size(&environments(dir, peer))
+}
+
+/// The peers that have environments or sent folders here.
+pub fn users(dir: &Path) -> impl Iterator<Item = PeerId> {
+    let folders = [PACKAGES, crate::sent::CACHES].map(|name| dir.join(name));
+    folders.into_iter().flat_map(|folder| peers_in(&folder))
+}
+
+/// The peers after which the entries of a folder are named.
+pub fn peers_in(folder: &Path) -> Vec<PeerId> {
+    let entries = fs::read_dir(folder).into_iter().flatten();
+    let peers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    peers.collect()
 }
 
 /// Removes the folders that a peer has sent, while no daemon runs.
@@ -98,5 +138,5 @@ pub fn check_folder(dir: &Path, folder: &Path) -> Result<PathBuf, String> {
 }
 
 pub(crate) fn environments(dir: &Path, peer: &PeerId) -> PathBuf {
-    dir.join(crate::FOLDER).join(format!("packages/{peer}"))
+    dir.join(PACKAGES).join(peer.to_string())
 }

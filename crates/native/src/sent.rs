@@ -52,7 +52,7 @@ use std::{
 /// The part of a data folder with the lists of what this device sends.
 const LISTS: &str = "native/sent";
 /// The part with a cache for each requester.
-const CACHES: &str = "native/received";
+pub(crate) const CACHES: &str = "native/received";
 /// How long a list stays that no job names. Its job may be about to be submitted.
 const UNUSED_LIST_LIFE: Duration = Duration::from_secs(3600);
 
@@ -93,17 +93,25 @@ impl Folders {
         self.quota.store(quota.unwrap_or(u64::MAX), Relaxed);
     }
 
-    /// Removes the caches of all other peers but the `allowed` ones, once their tasks have ended.
-    pub fn keep_caches_of(&self, allowed: &BTreeSet<PeerId>) -> io::Result<()> {
-        let is_former = |peer: &PeerId| *peer != self.me && !allowed.contains(peer);
-        let mut former = self.requesters().filter(is_former);
-        former.try_for_each(|peer| self.cache(peer).remove())
+    /// Removes the cache of a requester whose tasks may no longer run here.
+    pub fn remove_cache(&self, requester: PeerId) -> io::Result<()> {
+        self.cache(requester).remove()
+    }
+
+    /// Removes all of a requester's files that no task uses.
+    pub fn clear_cache(&self, requester: PeerId) -> io::Result<()> {
+        self.cache(requester).clear()
+    }
+
+    /// The space that a requester's files take.
+    pub fn bytes_of(&self, requester: PeerId) -> io::Result<u64> {
+        self.cache(requester).used()
     }
 
     /// Removes all that no task uses, because the disk is full.
     pub fn make_room(&self) -> io::Result<()> {
-        self.requesters()
-            .try_for_each(|peer| self.cache(peer).clear())
+        let mut requesters = crate::loans::peers_in(&self.dir.join(CACHES)).into_iter();
+        requesters.try_for_each(|peer| self.clear_cache(peer))
     }
 
     /// Removes the lists that no job has named for a while. Without any such job, this device's copies
@@ -178,12 +186,6 @@ impl Folders {
     fn cache(&self, requester: PeerId) -> Arc<Cache> {
         let new = || Arc::new(Cache::new(cache_of(&self.dir, &requester), requester));
         Arc::clone(self.caches.lock().entry(requester).or_insert_with(new))
-    }
-
-    /// The peers that have a cache on the disk.
-    fn requesters(&self) -> impl Iterator<Item = PeerId> {
-        let entries = fs::read_dir(self.dir.join(CACHES)).into_iter().flatten();
-        entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
     }
 
     /// Where the list of something that this device sends is.

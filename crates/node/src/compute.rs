@@ -2,8 +2,10 @@
 
 pub mod ahead;
 pub mod attempts;
+pub mod belongings;
 pub mod checkpoints;
 pub mod checks;
+pub mod deletions;
 pub mod direct;
 pub mod followed;
 pub mod input_names;
@@ -42,7 +44,9 @@ use crate::{
     shortage::{Shortage, Watch, probe_descriptors},
 };
 use attempts::Attempts;
+use belongings::Belongings;
 use checkpoints::CheckpointBlobs;
+use deletions::Deletions;
 use large_files::Insight;
 use leased::LeasedBlobs;
 use native::Saved;
@@ -102,6 +106,8 @@ pub struct Compute {
     merged: Vec<Hold>,
     outputs: Outputs,
     checkpoints: CheckpointBlobs,
+    belongings: Belongings,
+    deletions: Deletions,
     attempts: Attempts,
     outbox: Outbox,
     transcripts: Transcripts,
@@ -121,11 +127,14 @@ impl Compute {
         jobs: &Jobs,
     ) -> (Self, mpsc::Receiver<Prepared>) {
         let (preparer, receiver) = Preparer::new(store.clone(), kept.results.clone());
+        let dir = runs.native().dir();
         let compute = Self {
             attempts: Attempts::new(store.clone(), kept.results.clone(), jobs),
             outbox: Outbox::default(),
             outputs: Outputs::new(store.clone(), kept.results),
             checkpoints: CheckpointBlobs::new(store.clone(), jobs),
+            belongings: Belongings::new(dir, store.clone(), runs.native().runner()),
+            deletions: Deletions::open(dir),
             store,
             exchange,
             runs,
@@ -153,6 +162,8 @@ impl Compute {
             Effect::Execute(run) => self.runs.execute(run, peer, config, &self.transcripts),
             Effect::ExecuteNative(run) => {
                 let is_borrower = peer.consent().lends_to(&run.requester);
+                self.belongings
+                    .on_run(run.run.run, run.requester, is_borrower);
                 let loan = grants.loans().get(&run.requester).filter(|_| is_borrower);
                 let of_member = native::terms_of_member(&run, peer);
                 let loan = loan.or(of_member.as_ref());
@@ -233,6 +244,11 @@ impl Compute {
         })
     }
 
+    /// An item is about to be fetched from these peers.
+    pub fn on_fetch(&mut self, item: Item, sources: &[PeerId], peer: &Peer) {
+        self.belongings.on_fetch(item, sources, peer);
+    }
+
     /// An item has arrived. Those that have asked for it take its blobs over.
     pub fn on_fetched(&mut self, item: Item, hold: &Arc<Hold>, peer: &Peer) {
         let jobs = Vec::from_iter(peer.jobs().awaiting(item));
@@ -259,6 +275,9 @@ impl Compute {
             && let Some(requester) = peer.client_of(*run)
         {
             self.exchange.restrict(&executed.outcome, requester);
+        }
+        if let (run, Ok(executed)) = &finished {
+            self.belongings.on_outcome(*run, &executed.outcome);
         }
         let run = finished.0;
         let ended = self.runs.end(finished, peer)?;
@@ -300,6 +319,7 @@ impl Compute {
         if let Some(requester) = peer.client_of(run) {
             self.exchange.restrict_tree(files, requester);
         }
+        self.belongings.on_files(run, files);
         self.checkpoints.on_saved(files, bytes);
         Input::Checkpointed { run, files, bytes }
     }
@@ -351,21 +371,33 @@ impl Compute {
         }
     }
 
-    /// Removes the sent files that nobody needs any more, and all unused ones if the disk is full.
-    pub fn tidy_folders(&self, peer: &Peer, grants: &GrantFiles, is_disk_full: bool) {
-        let mut allowed = peer.consent().named().clone();
-        allowed.extend(grants.loans().keys());
+    /// Removes the data of native tasks that nobody needs any more, and all unused sent files if the
+    /// disk is full.
+    pub fn tidy_folders(&mut self, peer: &Peer, grants: &GrantFiles, is_disk_full: bool) {
+        // The pins of leases that have ended would pass for this device's own.
+        self.review_blobs(peer);
+        self.belongings
+            .review(peer, grants, self.runs.native().runner());
         let lists = sent::lists_of(peer.jobs().iter().filter(|job| !job.is_over()));
         let folders = Arc::clone(self.native().runner().folders());
         spawn_blocking(move || {
-            let tidied = folders.keep_caches_of(&allowed);
-            let tidied = tidied.and_then(|()| folders.keep_lists(&lists));
+            let tidied = folders.keep_lists(&lists);
             let tidied =
                 tidied.and_then(|()| is_disk_full.then(|| folders.make_room()).transpose());
             if let Err(error) = tidied {
                 tracing::warn!(%error, "failed to remove sent files");
             }
         });
+    }
+
+    /// What this device keeps for the native tasks of others.
+    pub fn belongings(&self) -> &Belongings {
+        &self.belongings
+    }
+
+    /// The owner's requests to lenders that they delete its data.
+    pub fn deletions(&self) -> &Deletions {
+        &self.deletions
     }
 
     pub fn attempts(&self) -> &Attempts {
@@ -390,6 +422,9 @@ impl Compute {
     ) {
         match &message.content {
             Message::Piece(piece) => self.transcripts.on_piece(peer.jobs(), from, piece),
+            Message::NativeForget(_) if peer.consent().lends_to(&from) => {
+                self.belongings.on_request(from);
+            }
             Message::Verdicts(verdicts) => self.leased.on_verdicts(verdicts),
             Message::NativeProgress(NativeProgress { tasks }) => {
                 for (lease, task, progress) in tasks {

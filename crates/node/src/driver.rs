@@ -274,6 +274,7 @@ impl Driver {
                     co_fetchers,
                     is_of_task,
                 } => {
+                    self.compute.on_fetch(item, &from, &self.peer);
                     let holders = Holders {
                         co_fetchers,
                         is_private: is_of_task,

@@ -12,11 +12,8 @@ pub use pocketmesh_protocol::grants::{Class, Grant, Kind};
 pub use table::{Row, Rows, Table, WrongResult};
 
 use hours::{Hours, Totals};
-use pocketmesh_io::spawn_blocking;
-use pocketmesh_native::{
-    self as native, Runner,
-    loans::{self, Loan},
-};
+use pocketmesh_native::{self as native, Runner, loans::Loan};
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::{
     Input, Peer,
     compute::jobs::Jobs,
@@ -48,6 +45,8 @@ pub(crate) struct GrantFiles {
     unsaved: BTreeMap<PeerId, WrongResult>,
     /// The answer of [`can_lend`]. `None` while there is no loan.
     trial: Option<Result<(), String>>,
+    /// Whether this device has been removed from its closed mesh.
+    is_removed: bool,
     hours: Hours,
 }
 
@@ -61,6 +60,7 @@ impl GrantFiles {
             suspensions: BTreeMap::new(),
             unsaved: BTreeMap::new(),
             trial: None,
+            is_removed: false,
             hours: Hours::open(dir),
         }
     }
@@ -83,9 +83,26 @@ impl GrantFiles {
     }
 
     /// Why the loans are not in force.
-    pub fn obstacle(&self) -> Option<&String> {
-        let trial = self.trial.as_ref().filter(|_| !self.loans.is_empty());
-        trial?.as_ref().err()
+    pub fn obstacle(&self) -> Option<&str> {
+        match &self.trial {
+            _ if self.loans.is_empty() => None,
+            _ if self.is_removed => Some("this device has been removed from its mesh"),
+            Some(Err(why)) => Some(why),
+            _ => None,
+        }
+    }
+
+    pub fn is_removed(&self) -> bool {
+        self.is_removed
+    }
+
+    /// A removed device seldom gets the statement, because the members hang up first. It then has
+    /// only their word at the door, which counts while no member talks to it.
+    pub fn follow_membership(&mut self, peer: &Peer, network: &Handle) {
+        self.is_removed = peer.membership().is_some_and(|membership| {
+            let is_turned_away = network.is_removed() && peer.peers().next().is_none();
+            is_turned_away || membership.members().removed().contains_key(&peer.me())
+        });
     }
 
     /// Whether a cell has been made here. That is tried only if native tasks may run.
@@ -174,22 +191,11 @@ impl GrantFiles {
         }
         let mut altered = Vec::new();
         for (borrower, old) in std::mem::replace(&mut self.loans, loans) {
-            match self.loans.get(&borrower) {
-                Some(new) if *new == old => {}
-                Some(_) => altered.push(borrower),
-                None => self.remove_packages(borrower),
+            if self.loans.get(&borrower).is_some_and(|new| *new != old) {
+                altered.push(borrower);
             }
         }
         altered
-    }
-
-    fn remove_packages(&self, borrower: PeerId) {
-        let dir = self.dir.clone();
-        spawn_blocking(move || {
-            if let Err(error) = loans::remove_environments(&dir, &borrower) {
-                tracing::warn!(%error, %borrower, "failed to remove a former borrower's packages");
-            }
-        });
     }
 
     fn borrowers(&self) -> BTreeMap<PeerId, Borrower> {

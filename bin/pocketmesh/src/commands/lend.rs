@@ -174,10 +174,15 @@ async fn list(context: &Context) -> Result<(), Error> {
     if context.json {
         return output::json(&status);
     }
-    let mut borrowers = Table::new(&["borrower", ">core hours", "may use"]);
+    let mut borrowers = Table::new(&["borrower", ">core hours", ">data here", "may use"]);
     for it in &status.borrowers {
         let terms = it.loan.as_ref().map_or("nothing any more".into(), terms_of);
-        borrowers.row([it.name.clone(), hours(it.lent_seconds), terms]);
+        borrowers.row([
+            it.name.clone(),
+            hours(it.lent_seconds),
+            Size(it.kept_bytes).to_string(),
+            terms,
+        ]);
     }
     let mut lenders = Table::new(&["lender", ">core hours", "offers"]);
     for it in &status.lenders {
@@ -233,11 +238,15 @@ fn offer_of(lender: &Lender) -> String {
 
 /// The lines of `status`.
 pub fn status_lines(status: &TrustStatus) -> String {
-    let borrowers = status.borrowers.iter().filter(|it| it.loan.is_some());
+    let borrowers = status.borrowers.iter();
+    let kept = borrowers.clone().filter(|it| it.kept_bytes > 0);
+    let kept = Vec::from_iter(kept.map(|it| format!("{} for {}", Size(it.kept_bytes), it.name)));
+    let borrowers = borrowers.filter(|it| it.loan.is_some() && status.cannot_lend.is_none());
     let lenders = status
         .lenders
         .iter()
         .filter(|it| it.is_trusted && it.cores > 0);
     grants::status_line("lends to", borrowers.map(|it| &it.name))
+        + &grants::status_line("holds", kept.iter())
         + &grants::status_line("borrows", lenders.map(|it| &it.name))
 }

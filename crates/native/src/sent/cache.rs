@@ -444,7 +444,7 @@ impl Cache {
         )))
     }
 
-    fn used(&self) -> io::Result<u64> {
+    pub fn used(&self) -> io::Result<u64> {
         let trees: u64 = self.trees.lock().iter().map(|tree| tree.bytes).sum();
         Ok(trees + files::size(&self.root.join(FILES))? + files::size(&self.root.join(PARTIAL))?)
     }

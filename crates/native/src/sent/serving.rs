@@ -56,7 +56,7 @@ impl Folders {
         let hello: Hello = exchange::receive(stream)?;
         if hello.owner == self.me && of_its_jobs.contains(&hello.list) {
             self.serve_own(stream, asker, hello)
-        } else if self.requesters().any(|requester| requester == hello.owner) {
+        } else if super::cache_of(&self.dir, &hello.owner).exists() {
             self.serve_cached(stream, &self.cache(hello.owner), hello)
         } else {
             Err(io::ErrorKind::PermissionDenied.into())

@@ -4,7 +4,6 @@ use crate::device::{Device, Memory, Network};
 use pocketmesh_native::{Blobs, Task, loans::Loan};
 use pocketmesh_types::{BlobId, JobId, Native, Output, Sent};
 use std::{
-    collections::BTreeSet,
     env, fs,
     path::{Path, PathBuf},
     process::Command,
@@ -147,11 +146,7 @@ pub fn a_second_job_sends_only_what_has_changed_and_lenders_share() {
     assert!(lab.served_by(&lab.ana) < 8 << 10);
     assert!(lab.served_by(&lab.ben) > 8 << 20);
 
-    lab.ben
-        .runner
-        .folders()
-        .keep_caches_of(&BTreeSet::new())
-        .unwrap();
+    lab.ben.runner.folders().remove_cache(lab.ana.id).unwrap();
     assert!(!cache_of(&lab.ben, &lab.ana).exists());
 }
 

@@ -17,7 +17,7 @@ use pocketmesh_sandbox::{Failure, Tap};
 use pocketmesh_types::{BlobId, Folder, Output, PeerId, TaskIndex};
 use std::{
     io::{self, Read},
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc, LazyLock,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -39,6 +39,7 @@ pub struct Saved {
 /// The native tasks on this device. Their ends arrive among those of the sandbox.
 pub struct NativeRuns {
     me: PeerId,
+    dir: PathBuf,
     runner: Runner,
     streams: FolderStreams,
     saved: mpsc::Sender<Saved>,
@@ -75,12 +76,18 @@ impl NativeRuns {
         runner.set_cards(CARDS.clone());
         let runs = Self {
             me,
+            dir: dir.into(),
             runner,
             streams,
             saved,
             quota,
         };
         (runs, receiver)
+    }
+
+    /// The data folder.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     pub fn runner(&self) -> &Runner {

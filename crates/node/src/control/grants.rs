@@ -108,7 +108,7 @@ fn of_core(driver: &Driver, fleet: &Fleet) -> Vec<Grant> {
     let config = driver.config();
     // Grants do not depend on who is connected.
     let mesh = members::mesh(peer, config, driver.network(), Vec::new());
-    let trust = trust::status(peer, driver.grants());
+    let trust = trust::status(peer, driver.grants(), driver.compute().belongings());
     let mut all = Vec::new();
     for (service, grants) in [
         ("computing", grants::of_settings(peer, config)),

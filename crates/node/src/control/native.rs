@@ -17,7 +17,13 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn grants(server: &ControlServer, (): ()) -> Answer<TrustStatus> {
     server
-        .with_driver(|driver| trust::status(driver.peer(), driver.grants()))
+        .with_driver(|driver| {
+            trust::status(
+                driver.peer(),
+                driver.grants(),
+                driver.compute().belongings(),
+            )
+        })
         .await
 }
 

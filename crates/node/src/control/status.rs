@@ -143,7 +143,11 @@ fn status_of(driver: &Driver, network: String) -> Status {
         native: super::native::status_of(driver),
         exit: driver.services().running.exit.status(),
         working: engagements(driver),
-        trust: trust::status(driver.peer(), driver.grants()),
+        trust: trust::status(
+            driver.peer(),
+            driver.grants(),
+            driver.compute().belongings(),
+        ),
         problems: problems(driver),
         identity_elsewhere: driver.peer().has_double(),
         is_free: members::is_free(driver.peer()),

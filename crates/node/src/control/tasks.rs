@@ -11,7 +11,10 @@ use crate::{
 };
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, JobTask, TaskStream};
-use pocketmesh_api::{job::REMOVE_JOB, result::MARK_FETCHED};
+use pocketmesh_api::{
+    job::{DISCARD_JOB, REMOVE_JOB},
+    result::MARK_FETCHED,
+};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Reply, compute::Command};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex};
@@ -28,6 +31,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(GET_TASK_STREAM, server, read);
     api.on(MARK_FETCHED, server, mark_fetched);
     api.on(REMOVE_JOB, server, remove);
+    api.on(DISCARD_JOB, server, discard);
 }
 
 async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<JobTask> {
@@ -102,6 +106,27 @@ pub(super) async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()
 }
 
 async fn remove(server: &ControlServer, id: JobId) -> Answer<()> {
+    let is_native = server.with_driver(move |driver| {
+        let job = driver.peer().jobs().get(&id);
+        job.is_some_and(|job| job.spec().is_native())
+    });
+    let is_native = is_native.await?;
+    discard(server, id).await?;
+    if is_native {
+        server.with_driver(ask_lenders_to_delete).await?;
+    }
+    Ok(())
+}
+
+/// After a restart, a job no longer knows who has had its files. So all lenders are asked.
+fn ask_lenders_to_delete(driver: &Driver) {
+    let earlier = driver.grants().hours().borrowed.keys();
+    let present = driver.peer().consent().lenders().map(|(lender, _)| lender);
+    let lenders = earlier.chain(present).copied();
+    driver.compute().deletions().ask(lenders);
+}
+
+async fn discard(server: &ControlServer, id: JobId) -> Answer<()> {
     if damage::is_set_aside(server, id).await? {
         damage::remove_set_aside(server, id).await?;
     } else {

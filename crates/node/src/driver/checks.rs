@@ -20,6 +20,7 @@ use pocketmesh_protocol::{
     measures, membership,
 };
 use pocketmesh_types::PeerId;
+use pocketmesh_wire::message::NativeForget;
 use std::sync::LazyLock;
 
 static CORE_SPEED: LazyLock<u32> = LazyLock::new(pocketmesh_device::core_speed);
@@ -45,6 +46,9 @@ impl Driver {
         self.check_room().await?;
         self.compute.review_blobs(&self.peer);
         self.compute.try_again(&self.peer);
+        for lender in self.compute.deletions().take_connected(&self.peer) {
+            self.send(lender, &NativeForget {}.into(), Vec::new());
+        }
         Ok(())
     }
 
@@ -111,6 +115,8 @@ impl Driver {
             self.grants.read();
         }
         self.removals.read_offers(&self.peer, self.grants.rows());
+        self.grants
+            .follow_membership(&self.peer, self.mesh.network());
         for input in self.grants.news(&self.peer, self.compute.native().runner()) {
             effects.extend(self.handle(input));
         }

@@ -1,7 +1,7 @@
 //! Trust and loans as the owner is shown them, and the results that rest on trust.
 
 use super::wallet::levels_of;
-use crate::compute::names::name_of;
+use crate::compute::{belongings::Belongings, names::name_of};
 use crate::grants::{GrantFiles, WrongResult};
 use pocketmesh_api::{
     Finding, TrustStatus, Unchecked, reason,
@@ -16,12 +16,12 @@ use std::{
     time::Duration,
 };
 
-pub fn status(peer: &Peer, grants: &GrantFiles) -> TrustStatus {
+pub fn status(peer: &Peer, grants: &GrantFiles, kept: &Belongings) -> TrustStatus {
     TrustStatus {
         trusted: trusted(peer, grants),
-        borrowers: borrowers(peer, grants),
+        borrowers: borrowers(peer, grants, kept),
         lenders: lenders(peer, grants),
-        cannot_lend: grants.obstacle().cloned(),
+        cannot_lend: grants.obstacle().map(String::from),
     }
 }
 
@@ -45,7 +45,7 @@ fn trusted(peer: &Peer, grants: &GrantFiles) -> Vec<TrustedDevice> {
     rows.collect()
 }
 
-fn borrowers(peer: &Peer, grants: &GrantFiles) -> Vec<Borrower> {
+fn borrowers(peer: &Peer, grants: &GrantFiles, kept: &Belongings) -> Vec<Borrower> {
     let all = grants.loans().keys().chain(grants.hours().lent.keys());
     let rows = by_name(peer, all).map(|(name, id)| Borrower {
         name,
@@ -53,6 +53,7 @@ fn borrowers(peer: &Peer, grants: &GrantFiles) -> Vec<Borrower> {
         is_connected: is_connected(peer, &id),
         loan: grants.loans().get(&id).map(terms_of),
         lent_seconds: grants.hours().seconds_lent_to(&id),
+        kept_bytes: kept.bytes_of(&id),
     });
     rows.collect()
 }

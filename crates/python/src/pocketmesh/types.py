@@ -1145,6 +1145,7 @@ BlobId: TypeAlias = Hash
 
 class Borrower(TypedDict):
     is_connected: bool
+    kept_bytes: int
     lent_seconds: int
     loan: LoanTerms | None
     name: str

@@ -102,7 +102,7 @@ class Mesh:
             raise WorkflowError(f"{_end_of(last) or summary['message']}: {_hint(job)}")
         task.take_outputs(out)
         if outcome.get("files_bytes", 0) > KEPT_BYTES_MAX:
-            self._client.job(job).remove()
+            self._client.post(f"/v1/jobs/{job}/discard")
         return Finished(*task.seconds(out), last.get("peak_memory"))
 
     def _print_output(self, job: str, scratch: Path) -> None:

@@ -6,7 +6,13 @@ use crate::program::{assert_contains, list, text_of};
 use crate::rig::{LIMIT, poll};
 use pocketmesh_node::grants::Table;
 use serde_json::{Value, json};
-use std::{cell::Cell, fs, process::Command, time::Duration};
+use std::{
+    cell::Cell,
+    fs,
+    path::Path,
+    process::Command,
+    time::{Duration, SystemTime},
+};
 
 const PRIMES: &str = "run builtin:primes --mesh --range 0..6 -- {index} 0 1000 --text";
 /// The end of a grant reaches a running task "within seconds".
@@ -183,6 +189,74 @@ fn revoking_denying_and_removing_each_end_a_running_task() {
     poll(SOON, "the grants are deleted", || {
         Table::of(&dir).read().0.is_empty()
     });
+}
+
+/// Whether any file below `folder` contains `text`.
+fn has_text(folder: &Path, text: &str) -> bool {
+    let mut entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.any(|entry| match entry.file_type() {
+        Ok(kind) if kind.is_dir() => has_text(&entry.path(), text),
+        Ok(kind) if kind.is_file() => {
+            fs::read(entry.path()).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))
+        }
+        _ => false,
+    })
+}
+
+#[test]
+fn all_data_of_a_borrower_is_counted_and_goes_at_once() {
+    let (ana, mut ben) = lab();
+    ana.ok("trust ben", &[]);
+    let make = "mkdir study; yes patient-a | head -c 300000 >study/sent; \
+                yes patient-b | head -c 300000 >input";
+    let mut shell = ana.program("/bin/sh");
+    assert!(
+        shell
+            .args(["-c", make])
+            .status()
+            .expect("it runs")
+            .success()
+    );
+    let home = ben.place.home();
+    let texts = ["patient-a", "patient-b", "PATIENT-A", "PATIENT-B"];
+    let count_texts = || texts.iter().filter(|it| has_text(&home, it)).count();
+    for (nth, end) in ["job rm", "idle", "lend --remove", "mesh remove"]
+        .iter()
+        .enumerate()
+    {
+        ben.ok("lend ana --yes", &[]);
+        let flags = format!("--send study -i input:input --return made{nth}");
+        let script = format!("tr a-z A-Z <study/sent >made{nth}; tr a-z A-Z <input");
+        let job = submit(&ana, &flags, &script);
+        ana.ok("job watch {}", &[&job]);
+        assert_eq!(count_texts(), texts.len(), "{end}");
+        match *end {
+            "job rm" => {
+                poll(LIMIT, "the data is counted", || {
+                    ben.json("lend")["borrowers"][0]["kept_bytes"].as_u64() >= Some(1_200_000)
+                });
+                assert_contains(&ben.ok("status", &[]), "MiB for ana/pc");
+                ben.daemon = None;
+                ana.ok("job rm {}", &[&job]);
+                ben.restart();
+                connect(&ben, &ana);
+            }
+            "idle" => {
+                ben.daemon = None;
+                let marks = home.join("native/marks");
+                let used = marks.join(text_of(&ana.json("id")["peer"])).join("used");
+                let used = fs::File::create(used).expect("it is there");
+                let week_ago = SystemTime::now() - Duration::from_secs(8 * 24 * 3600);
+                used.set_modified(week_ago).expect("its time is set");
+                ben.restart();
+                connect(&ben, &ana);
+            }
+            "lend --remove" => _ = ben.ok("lend --remove ana", &[]),
+            _ => _ = ana.ok("mesh remove ben --yes", &[]),
+        }
+        poll(LIMIT, end, || count_texts() == 0);
+    }
+    assert!(!ben.ok("status", &[]).contains("lends to"));
 }
 
 #[test]

@@ -16,12 +16,13 @@ import {
   Reasons,
   Sentence,
   type Tone,
+  type Verdict,
   VerdictLine,
 } from "../ui/text";
 import { Backups } from "./files/Backups";
 import { Begin, Words } from "./files/Begin";
 import { Folders } from "./files/Folders";
-import { redundancy, safety } from "./files/safety";
+import { redundancy, useSafety, verdictOn } from "./files/safety";
 import { Snapshots } from "./files/Snapshots";
 import { Transfers } from "./files/Transfers";
 
@@ -36,7 +37,9 @@ const TONES: Record<KeeperState, Tone> = {
 
 export function Files() {
   const [checked, setChecked] = useState<{ at: number; failed: string[] }>();
-  const lockers = usePoll(() => answer(api.GET("/v1/storage")), SELDOM_MS, [checked]);
+  const safety = useSafety();
+  const changes = [checked, JSON.stringify(safety.data)];
+  const lockers = usePoll(() => answer(api.GET("/v1/storage")), SELDOM_MS, changes);
   const [words, setWords] = useState<string>();
   function showWords(words: string) {
     setWords(words);
@@ -67,7 +70,11 @@ export function Files() {
       <Loaded from={lockers}>
         {({ own, in_custody }) => (
           <>
-            {own ? <Own locker={own} onChanged={lockers.renew} /> : <Begin onBegun={showWords} />}
+            {own ? (
+              <Own locker={own} verdict={verdictOn(own, safety)} onChanged={lockers.renew} />
+            ) : (
+              <Begin onBegun={showWords} />
+            )}
             {in_custody.map((locker) => (
               <Card
                 title="In custody"
@@ -78,7 +85,7 @@ export function Files() {
                   </>
                 }
               >
-                <VerdictLine {...redundancy(locker)} />
+                <Health locker={locker} verdict={verdictOn(locker, safety)} />
                 <Reasons findings={locker.findings} />
                 <Keepers locker={locker} />
               </Card>
@@ -90,13 +97,27 @@ export function Files() {
   );
 }
 
-function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
+interface Judged {
+  locker: Locker;
+  verdict: Verdict;
+}
+
+function Health({ locker, verdict }: Judged) {
+  return (
+    <div>
+      <VerdictLine {...verdict} />
+      <small>{redundancy(locker)}</small>
+    </div>
+  );
+}
+
+function Own({ locker, verdict, onChanged }: Judged & { onChanged: () => void }) {
   const { files, changed, waiting_bytes, custodian, keepers } = locker;
   const backups = usePoll(() => answer(api.GET("/v1/storage/backups")), SELDOM_MS).data ?? [];
   return (
     <>
       <Card title="Health">
-        <VerdictLine {...safety(locker, backups)} />
+        <Health locker={locker} verdict={verdict} />
         <Transfers locker={locker} />
         <Reasons findings={locker.findings} />
       </Card>

@@ -6,7 +6,7 @@ import { OFTEN_MS, SELDOM_MS, useDaemon, usePoll } from "../hooks";
 import type { Status } from "../schema";
 import { Card, Page } from "../ui/layout";
 import { Reasons, type Verdict, VerdictLine } from "../ui/text";
-import { safety } from "./files/safety";
+import { useSafety, verdictOn } from "./files/safety";
 import { Confirmations } from "./grants/DeviceGrants";
 import { Undecided } from "./mesh/Undecided";
 import { Backup, isOfBackup } from "./overview/Backup";
@@ -24,14 +24,15 @@ export function Overview() {
   const mesh = usePoll(() => answer(api.GET("/v1/mesh")), SELDOM_MS, changes);
   const grants = usePoll(() => answer(api.GET("/v1/grants/table")), SELDOM_MS, changes);
   const storage = usePoll(loadStorage, OFTEN_MS);
-  const { own, backups = [] } = storage.data ?? {};
+  const safety = useSafety();
+  const own = storage.data?.own;
   // Failures stand above every page.
   const warnings = problems.filter(
     (it) => !it.is_failure && !DECISIONS.includes(it.finding.code) && !(own && isOfBackup(it)),
   );
-  const isKnown = mesh.data && storage.data && !mesh.error && !storage.error;
+  const isKnown = mesh.data && storage.data && safety.data && !mesh.error && !storage.error;
   const verdict: Verdict = isKnown
-    ? overall(status, connection(status, mesh.data!), own ? safety(own, backups) : undefined)
+    ? overall(status, connection(status, mesh.data!), own ? verdictOn(own, safety) : undefined)
     : { tone: "plain", text: "asking the daemon…" };
   return (
     <Page title="Overview" about={<VerdictLine {...verdict} isStatus />}>
@@ -39,7 +40,7 @@ export function Overview() {
       <Confirmations grants={grants.data ?? []} onChanged={grants.renew} />
       <div class="columns">
         <div class="stack">
-          <Backup storage={storage} />
+          <Backup storage={storage} safety={safety} />
           <RecentJobs />
         </div>
         <div class="stack">

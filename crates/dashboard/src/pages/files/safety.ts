@@ -1,47 +1,40 @@
-// Whether the owner's stored files are safe, in one sentence.
+// The daemon's judgement of stored files, and the figures beside it.
 
-import { ago, bytes, count, day } from "../../format";
-import type { Backup, Locker } from "../../schema";
-import type { Verdict } from "../../ui/text";
+import { answer, api } from "../../api";
+import { ago, count, day } from "../../format";
+import { OFTEN_MS, type Polled, usePoll } from "../../hooks";
+import type { Locker, Safety, SafetyState } from "../../schema";
+import type { Tone, Verdict } from "../../ui/text";
 
-/** Good only if the keepers have confirmed every byte, and no backup is late or under way. */
-export function safety(locker: Locker, backups: Backup[]): Verdict {
-  const keepers = redundancy(locker);
-  if (keepers.tone === "bad" || !locker.health) return keepers;
-  if (backups.some((it) => it.is_overdue)) return { tone: "bad", text: "a backup is overdue" };
-  if (locker.waiting_bytes > 0)
-    return {
-      tone: "busy",
-      text: `not safe yet: ${bytes(locker.waiting_bytes)} are only on this device`,
-    };
-  if (backups.some((it) => it.is_running))
-    return { tone: "busy", text: "not safe yet: a backup is running" };
-  if (keepers.tone !== "good") return keepers;
-  if (backups.some((it) => it.is_at_risk || !it.stored))
-    return { tone: "warn", text: "a backup has not stored all of its files" };
-  if (locker.files === 0 && backups.length === 0)
-    return { tone: "plain", text: `nothing is stored yet; ${keepers.text}` };
-  return { tone: "good", text: `safe at ${keepers.text}` };
+const TONES: Record<SafetyState, Tone> = {
+  safe: "good",
+  empty: "plain",
+  pending: "busy",
+  at_risk: "warn",
+  failing: "bad",
+};
+
+export const useSafety = () => usePoll(() => answer(api.GET("/v1/storage/safety")), OFTEN_MS);
+
+/** An earlier answer does not count once the daemon is silent. */
+export function verdictOn({ id }: Locker, { data, error }: Polled<Safety[]>): Verdict {
+  if (error) return { tone: "warn", text: "not known: the daemon does not say" };
+  const safety = data?.find(({ locker }) => locker === id);
+  return safety
+    ? { tone: TONES[safety.state], text: safety.text }
+    : { tone: "plain", text: "asking the keepers…" };
 }
 
-/** The first line of `pocketmesh storage status`. */
-export function redundancy({ health, keepers, lost_files }: Locker): Verdict {
-  if (!health) return { tone: "warn", text: "no keepers are in use" };
+/** What loss the data survives, as `pocketmesh storage status` says it. */
+export function redundancy({ health }: Locker): string {
+  if (!health) return "";
   const { places, whole, needed, kept_until, confirmed } = health;
-  // Otherwise every start of the daemon would look like a loss.
-  if (whole < needed && keepers.some(({ state }) => state === "unasked"))
-    return { tone: "busy", text: "asking the keepers…" };
   const share = `${whole} of ${count(places, "keeper")}`;
-  if (lost_files) return { tone: "bad", text: `${share}; ${count(lost_files, "file")} lost` };
-  if (whole < needed)
-    return { tone: "bad", text: `${share}; not readable with fewer than ${needed}` };
+  if (whole < needed) return `${share}; reading needs ${needed}`;
   const loss = whole > needed ? `the loss of ${whole - needed}` : "no further loss";
   const kept = kept_until
     ? `until ${day(kept_until)} even if this device stays off`
     : "without an end";
   const age = confirmed ? `confirmed ${ago(confirmed)}` : "not confirmed yet";
-  return {
-    tone: whole === places && confirmed ? "good" : "warn",
-    text: `${share}; survives ${loss}; kept ${kept}; ${age}`,
-  };
+  return `${share}; survives ${loss}; kept ${kept}; ${age}`;
 }

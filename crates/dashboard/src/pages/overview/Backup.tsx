@@ -2,12 +2,12 @@
 
 import { ago, bytes, count, printable } from "../../format";
 import { type Polled, useDaemon } from "../../hooks";
-import type { Backup as Schedule, Locker, ServiceProblem } from "../../schema";
+import type { Backup as Schedule, Locker, Safety, ServiceProblem } from "../../schema";
 import { Card, Loaded } from "../../ui/layout";
 import { useFirst } from "../../ui/Table";
-import { Reasons, VerdictLine } from "../../ui/text";
+import { Reasons, type Verdict, VerdictLine } from "../../ui/text";
 import { BackupState } from "../files/Backups";
-import { safety } from "../files/safety";
+import { redundancy, verdictOn } from "../files/safety";
 import { Transfers } from "../files/Transfers";
 
 interface Storage {
@@ -18,13 +18,19 @@ interface Storage {
 /** Failures stand above every page. */
 export const isOfBackup = (it: ServiceProblem) => it.service === "storage" && !it.is_failure;
 
-export function Backup({ storage }: { storage: Polled<Storage> }) {
+export function Backup({
+  storage,
+  safety,
+}: {
+  storage: Polled<Storage>;
+  safety: Polled<Safety[]>;
+}) {
   return (
     <Card title="Your backup" aside={<a href="#/files">Open files</a>}>
       <Loaded from={storage}>
         {({ own, backups }) =>
           own ? (
-            <Stored locker={own} backups={backups} />
+            <Stored locker={own} backups={backups} verdict={verdictOn(own, safety)} />
           ) : (
             <VerdictLine tone="plain" text="this device has no backup in the mesh" />
           )
@@ -34,15 +40,21 @@ export function Backup({ storage }: { storage: Polled<Storage> }) {
   );
 }
 
-function Stored({ locker, backups }: { locker: Locker; backups: Schedule[] }) {
+interface StoredProps {
+  locker: Locker;
+  backups: Schedule[];
+  verdict: Verdict;
+}
+
+function Stored({ locker, backups, verdict }: StoredProps) {
   const { files, changed } = locker;
   const problems = useDaemon().status.problems?.filter(isOfBackup) ?? [];
-  const verdict = safety(locker, backups);
   const { shown, more } = useFirst(backups);
   return (
     <>
       <div>
         <VerdictLine {...verdict} />
+        <small>{redundancy(locker)}</small>
         <small>
           {count(files, "file")}, {bytes(locker.bytes)}
           {changed && `, changed ${ago(changed)}`}

@@ -25,12 +25,13 @@ export function connection({ peers }: Status, mesh: Mesh): Verdict {
 
 export function Devices({ mesh }: { mesh: Polled<Mesh> }) {
   const { status } = useDaemon();
+  const isKnown = !mesh.error;
   return (
     <Card title="Devices" aside={<a href="#/mesh">Open mesh</a>}>
       <Loaded from={mesh}>
         {(mesh) => (
           <>
-            <VerdictLine {...connection(status, mesh)} />
+            {isKnown && <VerdictLine {...connection(status, mesh)} />}
             <Reasons findings={mesh.warnings ?? []} />
             {mesh.is_closed && <Others members={mesh.members.filter((it) => !it.is_here)} />}
           </>

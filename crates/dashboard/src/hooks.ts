@@ -77,6 +77,22 @@ export function useRoute(): string[] {
   return hash.split("/").slice(1);
 }
 
+/** State that the browser's Back and Forward step through, without a change of the address. */
+export function useHistoryState<T>(key: string, first: T): [T, (value: T) => void] {
+  const read = (): T | undefined => history.state?.[key];
+  const [value, setValue] = useState(read() ?? first);
+  useEffect(() => {
+    const update = () => setValue(read() ?? first);
+    addEventListener("popstate", update);
+    return () => removeEventListener("popstate", update);
+  }, [key]);
+  function push(value: T) {
+    history.pushState({ ...history.state, [key]: value }, "");
+    setValue(value);
+  }
+  return [value, push];
+}
+
 /** The width of an element in pixels; 0 until it is laid out. */
 export function useWidth(element: RefObject<Element | null>): number {
   const [width, setWidth] = useState(0);

@@ -171,6 +171,10 @@ for (const width of [390, 1280]) {
   act("a Python script gives what `pocketmesh run` gives", async () => {
     const files = { "{index}.py": SCRIPT, "helper.py": HELPER, "rows.csv": "1,2\n" };
     await visit("Submit");
+    await dropFile("broken.py", "print(");
+    await button("Show the terms").click();
+    await see("SyntaxError", page.locator("pre"));
+    await button("Remove broken.py").click();
     await dropFile("{index}.py", SCRIPT);
     await button("Show the terms").click();
     await see("imports helper", page.getByRole("alert"));

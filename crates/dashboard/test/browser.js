@@ -12,6 +12,8 @@ export const PATIENCE_MS = 120_000;
 
 const PHONE_WIDTH = 390;
 const PHONE_TABS_MAX = 6;
+const TAB_FONT_MIN = 12;
+const FOLDER_HEIGHT_MIN = 44;
 
 const LOOKS = [
   { width: PHONE_WIDTH, colorScheme: "light" },
@@ -34,7 +36,7 @@ export async function openTab() {
     if (/Content Security Policy|Trusted/.test(message.text())) faults.push(message.text());
   });
   page.on("request", (request) => {
-    if (!/^(blob:)?http:\/\/127\.0\.0\.1:/.test(request.url())) faults.push(request.url());
+    if (!/^(file:|(blob:)?http:\/\/127\.0\.0\.1:)/.test(request.url())) faults.push(request.url());
   });
   return { browser, page, faults };
 }
@@ -101,11 +103,25 @@ export async function inspect(page, name) {
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, look);
     const tabs = await page.getByRole("navigation").getByRole("link").count();
     assert.ok(width > PHONE_WIDTH || tabs <= PHONE_TABS_MAX, `${look} has ${tabs} tabs`);
+    if (width === PHONE_WIDTH) {
+      const { font, height } = await page.evaluate(smallest);
+      assert.ok(font >= TAB_FONT_MIN && height >= FOLDER_HEIGHT_MIN, `${look}: ${font}, ${height}`);
+    }
     // The themes differ only in their colours.
     const runOnly = colorScheme === "dark" ? ["color-contrast"] : undefined;
     assert.deepEqual(await page.evaluate(violations, runOnly), [], look);
   }
   await page.setViewportSize(viewport);
+}
+
+/** In pixels: the smallest label of a tab, and the lowest link of a folder. Runs in the browser. */
+function smallest() {
+  const least = (selector, size) =>
+    Math.min(99, ...[...document.querySelectorAll(selector)].map(size));
+  return {
+    font: least("nav a", (tab) => Number.parseFloat(getComputedStyle(tab).fontSize)),
+    height: least("button.folder", (link) => link.offsetHeight),
+  };
 }
 
 /** The serious faults that axe-core finds. Runs in the browser. */

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdir, writeFile } from "node:fs/promises";
+import { once } from "node:events";
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after } from "node:test";
 import { inspect, openTab, visitor } from "./browser.js";
@@ -60,8 +61,59 @@ step("during a first backup and two jobs, it shows each of them, and is not gree
   await ana.cli("config", "unset", "rules.max_bytes_sec_up");
   await visit("Overview");
   await seeVerdict("Everything is safe");
-  await see("Safe at 3 of 3 keepers", card("Your backup"));
+  await see(/Safe at the keepers.*3 of 3 keepers/, card("Your backup"));
   await inspect(page, "overview-safe");
+});
+
+/** Waits for a verdict that must come within a minute of `cause`. */
+async function soonAfter(context, cause, verdict) {
+  await seeVerdict("Everything is safe");
+  const began = performance.now();
+  await cause();
+  await card("Your backup").getByText(verdict).waitFor({ timeout: 60_000 });
+  context.diagnostic(`seen after ${Math.round(performance.now() - began)} ms`);
+  assert.equal(await page.getByRole("status").locator(".good").count(), 0);
+}
+
+step("the page is not green while a keeper is stopped or frozen", async (context) => {
+  const [address] = JSON.parse(await ana.cli("status", "--json")).addresses;
+  await soonAfter(context, () => dan.cli("stop"), "At risk: a keeper");
+  await dan.cli("daemon", "--detach", "--bootstrap", address);
+
+  // Like a device without power, it closes no connection.
+  const pid = Number.parseInt(await readFile(join(dan.home, "lock"), "utf8"));
+  try {
+    await soonAfter(context, () => process.kill(pid, "SIGSTOP"), "At risk: a keeper");
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+  await seeVerdict("Everything is safe");
+});
+
+step("the page is not green after an interrupted backup", async (context) => {
+  const folder = join(dir, "letters");
+  await mkdir(folder);
+  await writeFile(join(folder, "first"), "dear keepers");
+  // It is larger than the spool, so the run cannot end before it is interrupted.
+  await writeFile(join(folder, "huge"), randomBytes(280 << 20));
+  await ana.cli("config", "set", "rules.max_bytes_sec_up", "200KiB");
+  const interrupt = async () => {
+    const run = ana.start("storage", "backup", folder);
+    const ended = once(run, "exit");
+    try {
+      await seeVerdict("Your backup is under way");
+    } finally {
+      run.kill("SIGINT");
+    }
+    await ended;
+  };
+  await soonAfter(context, interrupt, /At risk: .*letters.* has not finished/);
+  assert.match(await ana.cli("status"), /at risk: the last backup/);
+  await rm(join(folder, "huge"));
+  await ana.cli("storage", "cancel");
+  await ana.cli("config", "unset", "rules.max_bytes_sec_up");
+  await ana.cli("storage", "backup", folder);
+  await seeVerdict("Everything is safe");
 });
 
 step("no page speaks of credit until a member sets a price", async () => {
@@ -101,6 +153,21 @@ step("grants are revoked by their buttons", async () => {
   await item("Single devices", "ben/laptop").getByRole("button", { name: "Revoke" }).click();
   await gone(card("Single devices"));
   assert.deepEqual(await kinds(), []);
+});
+
+step("a button says what it ends, and a page undoes it", async () => {
+  const asked = page.waitForEvent("dialog");
+  await button("Make this device private").click();
+  assert.match((await asked).message(), /no longer keeps their backups/);
+  await gone(button("Make this device private"));
+  await button("Stop running tasks").click();
+  await gone(button("Stop running tasks"));
+  await visit("My device");
+  await button("Run tasks again").waitFor();
+  assert.equal(await button("Always").count(), 0);
+  await button("Run tasks again").click();
+  await page.getByRole("switch", { name: "Serve peers outside", checked: false }).click();
+  await see("Ready: waiting for work");
 });
 
 step("a joining that has crossed a withdrawal waits for a click", async () => {

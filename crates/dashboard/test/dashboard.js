@@ -25,6 +25,9 @@ step("only a login link opens the dashboard", async () => {
   await page.goto(new URL(link).origin);
   await see("Log in from your terminal");
   await page.goto(link);
+  await card("Devices").waitFor();
+  await page.evaluate(() => localStorage.clear());
+  await page.goto(await me.pageForBrowser());
   await see("Connected to 5 peers", card("Devices"));
   await visit("Mesh");
   for (const peer of others) await see(peer.name, card("Peers"));
@@ -52,10 +55,15 @@ step("the switch for one's own devices begins as the setting says, and overrides
   await me.cli("config", "set", "jobs.fleet_only", "true");
   await visit("Submit");
   await see("The job stays with you");
-  await dropFile("noop.wasm", await readFile(guest("noop")));
+  await dropFile("primes.wasm", await readFile(guest("primes")));
+  await page.getByLabel("Arguments").fill("0 0 10");
   await button("Show the terms").click();
   await see("No cost");
   await inspect(page, "submit-fleet");
+  await page.getByLabel("Only on other peers").click();
+  await button("Show the terms").click();
+  await see("Your fleet has no other device", page.getByRole("alert"));
+  await page.getByLabel("Only on other peers").click();
   await page.getByRole("switch", { name: "Only on my devices", checked: true }).click();
   await see("Workers see your job");
   await button("Show the terms").click();
@@ -72,6 +80,14 @@ step("a dropped program shows its price and promise before anything is offered",
   await button("Remove broken.wasm").click();
 
   await dropFile("primes.wasm", await readFile(guest("primes")));
+  await button("Show the terms").click();
+  await see("Task 0 failed in a trial", page.getByRole("alert"));
+  await see(/usage/i, page.locator("pre"));
+  assert.equal(await button("Run 1 task").count(), 0);
+  await page.getByLabel("Arguments").fill("it's");
+  await button("Show the terms").click();
+  await see("In Arguments", page.getByRole("alert"));
+  await page.getByLabel("Arguments").fill("0 0 10");
   await button("Show the terms").click();
   await button("Run 1 task").waitFor();
   await page.getByLabel("Number of tasks").fill("200");
@@ -181,6 +197,18 @@ step("a setting is saved, or refused with a reason", async () => {
   await page.getByLabel("Memory").fill("1 GiB");
   await page.keyboard.press("Enter");
   await see(/up to 1\sGiB of memory/);
+
+  const share = page.getByLabel("Share of each core");
+  const shows = (value) =>
+    page.waitForFunction(
+      (value) => document.getElementById("rules.cpu_usage_limit").value === value,
+      value,
+    );
+  await share.fill("50%");
+  await page.keyboard.press("Enter");
+  await shows("50");
+  await me.cli("config", "set", "rules.cpu_usage_limit", "100");
+  await shows("100");
 });
 
 step("names and errors of a program stay text, and its files can be saved", async () => {
@@ -197,6 +225,10 @@ step("names and errors of a program stay text, and its files can be saved", asyn
   await seeState("partial");
   await see(markup, page.getByRole("heading"));
   await see(markup, card("Failed tasks"));
+  await see(/final 1.*failed 1/, card("Tasks"));
+  await see("of 2 tasks; 1 failed");
+  await page.getByRole("application").press("End");
+  await see("Task 1: failed");
   assert.match(await readFile(await download(button("Files")), "latin1"), /^PK.*SOME WORDS/s);
   await inspect(page, "hostile");
 });
@@ -216,8 +248,12 @@ step("a job that pays too little can be paused, resumed and stopped", async () =
   await visit("Submit");
   await page.getByLabel("Drop a .py or .wasm").setInputFiles(guest("primes"));
   await page.getByLabel("Highest price").fill("1");
-  await page.getByLabel("Budget").fill("5000");
+  await page.getByLabel("Arguments").fill("0 0 10");
   await page.getByLabel("Only on other peers").click();
+  await page.getByLabel("Budget").fill("1");
+  await button("Show the terms").click();
+  await see("The budget covers no task", page.getByRole("alert"));
+  await page.getByLabel("Budget").fill("5000");
   await button("Show the terms").click();
   await see("your budget of 5,000");
   await button("Run 1 task").click();
@@ -440,6 +476,9 @@ step("a damaged file is named on every page", async () => {
 });
 
 step("the page says so when the daemon has stopped", async () => {
+  await visit("Overview");
+  await see("At risk", card("Your backup"));
   await me.cli("stop");
   await see("The daemon does not answer");
+  await see("Not known", card("Your backup"));
 });

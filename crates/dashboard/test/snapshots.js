@@ -76,6 +76,10 @@ step("a folder of a local day unpacks as it was", async () => {
   await history.getByRole("button", { name }).last().click();
   await item(MARKUP).getByRole("button", { name: MARKUP }).click();
   await item("letter.txt").waitFor();
+  await page.goBack();
+  await item("stays").waitFor();
+  await page.goForward();
+  await item("letter.txt").waitFor();
 
   const target = await saveAndUnpack();
   assert.deepEqual(await readdir(target), [MARKUP]);

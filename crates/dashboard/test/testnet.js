@@ -6,6 +6,7 @@ import { chown, copyFile, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 
 const BINARY = process.env.POCKETMESH;
@@ -52,11 +53,13 @@ export async function newDevices(count) {
   const dir = await mkdtemp(join(tmpdir(), "dashboard-"));
   const devices = [];
   while (devices.length < count) {
-    const cli = commandsOf(await mkdtemp(join(dir, "device-")));
+    const home = await mkdtemp(join(dir, "device-"));
+    const cli = commandsOf(home);
     await cli("init");
     await cli("config", "set", "mdns", "false");
     await cli("config", "set", "listen", '["/ip4/127.0.0.1/tcp/0"]');
-    devices.push({ cli });
+    const start = (...args) => spawn(BINARY, ["--data-dir", home, ...args], { stdio: "ignore" });
+    devices.push({ home, cli, start });
   }
   return {
     dir,
@@ -135,6 +138,11 @@ function asPeer({ peer, data_dir }) {
     home: data_dir,
     cli,
     status: async () => JSON.parse(await cli("status", "--json")),
+    /** Runs `open` with a browser that does nothing, and returns the page that it was given. */
+    async pageForBrowser() {
+      await commandsOf(data_dir, BINARY, { env: { ...process.env, BROWSER: "true" } })("open");
+      return pathToFileURL(join(data_dir, "login.html")).href;
+    },
     /** Waits until this peer holds a voucher. No event announces one, so it asks repeatedly. */
     async holdsVoucher() {
       const deadline = AbortSignal.timeout(VOUCHER_WITHIN_MS);

@@ -4,6 +4,7 @@ import { api } from "../api";
 import { bytes, clock, count, number } from "../format";
 import { useAction, useDaemon } from "../hooks";
 import type { Mode, Status } from "../schema";
+import { Action } from "../ui/buttons";
 import { Card, Figure, Page } from "../ui/layout";
 import { Badge, Foreign, PeerName, Priced, Problem, Reason, Sentence } from "../ui/text";
 import { Settings } from "./device/Settings";
@@ -20,6 +21,9 @@ export function Device() {
   const { status } = useDaemon();
   const { provide, offers, work, rules, storage, working = [] } = status;
   const causes = status.why.filter(({ code }) => code !== "won");
+  // No mode has an effect then.
+  const isDisabled = causes.some(({ code }) => code === "disabled");
+  const enable = () => api.POST("/v1/config", { body: { key: "provide.enabled", value: "true" } });
   return (
     <Page title="My device" about="What it gives to others. Your own jobs always go first.">
       <Card
@@ -30,7 +34,13 @@ export function Device() {
             {rules.until && `This mode ends at ${clock(rules.until)}.`}
           </>
         }
-        aside={<Modes current={rules.mode} />}
+        aside={
+          isDisabled ? (
+            <Action action={enable}>Run tasks again</Action>
+          ) : (
+            <Modes current={rules.mode} />
+          )
+        }
       />
       <dl class="figures">
         <Figure
@@ -46,7 +56,7 @@ export function Device() {
           />
         </Priced>
         <Figure
-          label="Tasks run"
+          label="Tasks since the start"
           value={number(work.executed)}
           note={`${number(work.accepted)} accepted, ${number(work.voided)} void`}
         />

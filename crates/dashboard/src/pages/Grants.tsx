@@ -7,6 +7,7 @@ import type { Grant } from "../schema";
 import { Action } from "../ui/buttons";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Foreign } from "../ui/text";
+import { offerOf, questionFor } from "./device/offers";
 import { Confirmations, DeviceGrants } from "./grants/DeviceGrants";
 
 export function Grants() {
@@ -65,10 +66,10 @@ function Entry({ grant, onChanged }: { grant: Grant; onChanged: () => void }) {
       </p>
       {revoke_setting && (
         <Action
-          question={`${text}. End this?`}
+          question={questionFor(revoke_setting) ?? `${text}. End this?`}
           action={() => api.POST("/v1/config", { body: revoke_setting }).then(onChanged)}
         >
-          Revoke
+          {offerOf(revoke_setting.key)?.end ?? "Revoke"}
         </Action>
       )}
     </li>

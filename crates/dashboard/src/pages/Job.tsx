@@ -12,7 +12,7 @@ import { Badge, Priced, Reason, Sentence } from "../ui/text";
 import { Failures, Result } from "./job/Result";
 import { Story } from "./job/Story";
 import { Tasks } from "./job/Tasks";
-import { StateBadge } from "./Jobs";
+import { StateBadge, succeeded } from "./Jobs";
 
 export function Job({ id }: { id: string }) {
   // Describing a job that has ended can take long, and its description no longer changes.
@@ -135,13 +135,14 @@ function RetractedResults({ retracted }: { retracted: Retracted }) {
 
 function Figures({ job }: { job: JobDetail }) {
   const { summary, spending } = job;
-  const { finished, created } = summary;
+  const { finished, created, failed_tasks } = summary;
+  const failed = failed_tasks > 0 ? `; ${number(failed_tasks)} failed` : "";
   return (
     <dl class="figures">
       <Figure
         label="Final"
-        value={number(summary.done)}
-        note={`of ${count(summary.tasks, "task")}`}
+        value={number(succeeded(summary))}
+        note={`of ${count(summary.tasks, "task")}${failed}`}
       />
       <Figure
         label="Time"

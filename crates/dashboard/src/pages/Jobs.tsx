@@ -72,13 +72,16 @@ export function Jobs() {
   );
 }
 
+/** The final tasks without the failed ones. */
+export const succeeded = (job: JobSummary) => Math.max(0, job.done - job.failed_tasks);
+
 export function TaskCounts({ job }: { job: JobSummary }) {
   const stages = { final: job.done, held: job.held, running: job.running };
   return (
     <>
-      <Progress counts={stages} tasks={job.tasks} />
+      <Progress counts={stages} failed={job.failed_tasks} tasks={job.tasks} />
       <small>
-        {number(job.done)} of {number(job.tasks)} final
+        {number(succeeded(job))} of {number(job.tasks)} final
         {job.held > 0 && `, ${number(job.held)} held`}
         {job.failed_tasks > 0 && `, ${number(job.failed_tasks)} failed`}
       </small>

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../api";
-import { count, credits, number, promised, span } from "../format";
+import { count, credits, number, printable, promised, span } from "../format";
 import { useAction, usePoll } from "../hooks";
 import { Action } from "../ui/buttons";
 import { Card, Figure, Loaded, Page } from "../ui/layout";
@@ -71,7 +71,7 @@ function Form({ first }: { first: Draft }) {
         </button>
         <Problem text={error?.message} />
         <div class="stack" aria-live="polite">
-          {isQuoted && <Terms {...quoted} />}
+          {isQuoted && <Outcome {...quoted} />}
         </div>
       </Card>
     </form>
@@ -157,6 +157,26 @@ function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>)
   );
 }
 
+/** After a failed trial, the other tasks may still succeed, but the owner has to ask for them. */
+function Outcome(quoted: Quoted) {
+  const failed = quoted.trial?.failed;
+  if (!failed) return <Terms {...quoted} />;
+  return (
+    <>
+      <Problem text={`task ${number(failed.index)} failed in a trial here: ${failed.exit}`} />
+      {failed.stderr && <pre tabIndex={0}>{printable(failed.stderr)}</pre>}
+      {quoted.quote.tasks > 1 && (
+        <details>
+          <summary>Show the terms anyway, for the other tasks</summary>
+          <div class="stack">
+            <Terms {...quoted} trial={null} />
+          </div>
+        </details>
+      )}
+    </>
+  );
+}
+
 function Terms({ job, quote, trial }: Quoted) {
   async function submit() {
     const { id } = await answer(api.POST("/v1/jobs", { body: job }));
@@ -174,7 +194,7 @@ function Terms({ job, quote, trial }: Quoted) {
           No cost.{" "}
           {trial
             ? `One task took ${span(trial.task_ms)} here.`
-            : "A trial here failed or took too long."}
+            : "No trial here has shown how long a task takes."}
         </small>
         {action}
       </>
@@ -195,7 +215,7 @@ function Terms({ job, quote, trial }: Quoted) {
       <small>
         {trial
           ? `One task took ${span(trial.task_ms)} here. `
-          : "A trial here failed or took too long, so this assumes the limits of every task. "}
+          : "No trial here has shown what a task uses, so this assumes the limits of every task. "}
         <Priced>
           {job.budget
             ? `The job ends when it has used your budget of ${credits(job.budget)}.`

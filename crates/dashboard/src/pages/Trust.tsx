@@ -30,16 +30,15 @@ export function Trust() {
   );
 }
 
+/** The journal has no late executions, so a count with them would fall at a restart. */
+const inTime = ({ accepted, late }: Reputation) => accepted - late;
+
 function Totals({ peers }: { peers: Reputation[] }) {
   const total = (of: (peer: Reputation) => number) =>
     number(peers.reduce((sum, peer) => sum + of(peer), 0));
   return (
     <dl class="figures">
-      <Figure
-        label="Accepted"
-        value={total((peer) => peer.accepted)}
-        note="executions by workers"
-      />
+      <Figure label="Accepted" value={total(inTime)} note="executions that came in time" />
       <Figure label="Refuted" value={total((peer) => peer.refuted)} note="claims that were wrong" />
       <Figure
         label="Turned away"
@@ -183,7 +182,7 @@ function Peers({ peers }: { peers: Reputation[] }) {
               </>
             ),
           },
-          { title: "Accepted", kind: "number", cell: ({ accepted }) => number(accepted) },
+          { title: "Accepted", kind: "number", cell: (peer) => number(inTime(peer)) },
           { title: "Refuted", kind: "number", cell: ({ refuted }) => number(refuted) },
           {
             title: "Dropped out",

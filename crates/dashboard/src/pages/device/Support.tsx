@@ -18,7 +18,9 @@ interface Terms {
 }
 
 const save = (project: string, { share, hasLongTasks }: Terms) =>
-  api.POST("/v1/support", { body: { project, share: Number(share), long_tasks: hasLongTasks } });
+  api.POST("/v1/support", {
+    body: { project, share: Number.parseInt(share), long_tasks: hasLongTasks },
+  });
 
 export function Support() {
   const support = usePoll(() => answer(api.GET("/v1/support")), SELDOM_MS);
@@ -112,9 +114,9 @@ function Fields({ terms, onChange }: { terms: Terms; onChange: (terms: Terms) =>
         <small>Share in %</small>
         <input
           class="short"
-          type="number"
-          min={1}
-          max={100}
+          inputMode="numeric"
+          pattern=" *(100|[1-9][0-9]?) *%? *"
+          title="From 1 to 100"
           required
           value={terms.share}
           onInput={(event) => onChange({ ...terms, share: event.currentTarget.value })}

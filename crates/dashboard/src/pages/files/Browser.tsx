@@ -1,10 +1,9 @@
 // Stored files, one page of one folder at a time. Clients of S3 can put any text into a name.
 
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
 import { answer, api } from "../../api";
 import { ago, bytes, moment } from "../../format";
-import { usePoll } from "../../hooks";
+import { useHistoryState, usePoll } from "../../hooks";
 import { Loaded } from "../../ui/layout";
 import { Badge, Foreign, Problem } from "../../ui/text";
 import { PAGE_ROWS, Pager } from "./Pager";
@@ -36,7 +35,10 @@ interface Props {
 }
 
 export function Browser({ snapshot, start = "", changed, tools, empty }: Props) {
-  const [place, go] = useState<Place>({ prefix: start, ends: [] });
+  const [place, go] = useHistoryState<Place>(`folder ${snapshot ?? "now"}`, {
+    prefix: start,
+    ends: [],
+  });
   const listing = usePoll(() => load(place, snapshot), Infinity, [place, snapshot, changed]);
   const folder = (prefix: string, name: string) => (
     <button class="folder" onClick={() => go({ prefix, ends: [] })}>

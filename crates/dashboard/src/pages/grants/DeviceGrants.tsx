@@ -12,6 +12,9 @@ interface Props {
   onChanged: () => void;
 }
 
+/** The page "My device" can give these again. */
+const OF_PAGES = ["allow", "deny", "support"];
+
 const change = (body: GrantChange) => api.POST("/v1/grants/table", { body });
 
 /** The consents that have ended with a removal, and that the same person can get again. */
@@ -58,7 +61,10 @@ export function DeviceGrants({ grants, onChanged }: Props) {
     key.kind === "allow" && given.filter((it) => it.key.kind === "allow").length === 1;
   const question = (grant: DeviceGrant) =>
     `${grant.name} may ${grant.may}. End this?` +
-    (isLastAllowed(grant) ? " Without an allow list, this device works for everybody." : "");
+    (isLastAllowed(grant) ? " Without an allow list, this device works for everybody." : "") +
+    (OF_PAGES.includes(grant.key.kind)
+      ? " You can undo it on My device."
+      : " Only a command in a terminal can give it again.");
   return (
     <Card title="Single devices">
       <ul class="list">

@@ -1,10 +1,10 @@
 // The grid itself: one canvas, with a cursor for pointer and keyboard.
 
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { number } from "../../format";
 import { usePalette } from "../../hooks";
 import type { Grid } from "../../schema";
-import { MEANINGS, stageOf, STAGES } from "./stages";
+import { MEANINGS, SHOWN, type Stage, stagesOf } from "./stages";
 
 /** In pixels: the height that a grid aims for, and the distance from one cell to the next. */
 const HEIGHT = 280;
@@ -41,7 +41,7 @@ function arrange(cells: number, width: number) {
 
 function paint(
   canvas: HTMLCanvasElement,
-  cells: string,
+  cells: Stage[],
   layout: ReturnType<typeof arrange>,
   palette: (name: string) => string,
 ) {
@@ -49,12 +49,12 @@ function paint(
   canvas.height = layout.height * devicePixelRatio;
   const context = canvas.getContext("2d")!;
   context.scale(devicePixelRatio, devicePixelRatio);
-  for (const stage of STAGES) {
+  for (const stage of SHOWN) {
     context.fillStyle = palette(stage);
-    // Void cells are round, for people who cannot tell red from green.
-    const radius = layout.side / (stage === "void" ? 2 : 5);
+    // Void and failed cells are round, for people who cannot tell red from green.
+    const radius = layout.side / (stage === "void" || stage === "failed" ? 2 : 5);
     for (let cell = 0; cell < cells.length; cell++) {
-      if (cells[cell] !== stage[0]) continue;
+      if (cells[cell] !== stage) continue;
       const { x, y } = layout.corner(cell);
       context.beginPath();
       context.roundRect(x, y, layout.side, layout.side, radius);
@@ -68,10 +68,9 @@ function rangeOf(grid: Grid, cell: number): Range {
   return { from: grid.from + before, count: Math.min(grid.tasks_per_cell, grid.count - before) };
 }
 
-function describe(grid: Grid, cell: number): string {
+function describe(grid: Grid, cell: number, stage: Stage = "waiting"): string {
   const { from, count } = rangeOf(grid, cell);
   const first = grid.first_index + from;
-  const stage = stageOf(grid.cells[cell]);
   const share = stage === "final" ? "all" : "some";
   return count > 1
     ? `Tasks ${number(first)} to ${number(first + count - 1)}: ${share} ${stage}.`
@@ -94,10 +93,8 @@ export function Cells({ grid, refuted, width, onOpen }: Props) {
   const cursor = clamp(wanted);
   const layout = arrange(grid.cells.length, Math.max(width, WIDTH_MIN));
   const { columns, pitch, side } = layout;
-  useLayoutEffect(
-    () => paint(canvas.current!, grid.cells, layout, palette),
-    [grid.cells, width, palette],
-  );
+  const stages = useMemo(() => stagesOf(grid), [grid.cells, grid.from, grid.failed]);
+  useLayoutEffect(() => paint(canvas.current!, stages, layout, palette), [stages, width, palette]);
 
   const cellAt = ({ offsetX, offsetY }: MouseEvent) =>
     clamp(Math.floor(offsetY / pitch) * columns + Math.floor(offsetX / pitch));
@@ -141,7 +138,7 @@ export function Cells({ grid, refuted, width, onOpen }: Props) {
         <i class="refuted" style={over(cell)} />
       ))}
       <i style={over(cursor)} />
-      <small aria-live="polite">{describe(grid, cursor)}</small>
+      <small aria-live="polite">{describe(grid, cursor, stages[cursor])}</small>
     </div>
   );
 }

@@ -1,21 +1,23 @@
 // A bar with the share of tasks in each stage.
 
 import type { TaskStage } from "../../schema";
-import { STAGES } from "./stages";
+import { SHOWN, withFailed } from "./stages";
 
-export function Progress({
-  counts,
-  tasks,
-}: {
+interface Props {
   counts: Partial<Record<TaskStage, number>>;
+  /** Of the final tasks. */
+  failed: number;
   tasks: number;
-}) {
+}
+
+export function Progress({ counts, failed, tasks }: Props) {
+  const shares = withFailed(counts, failed);
   return (
     <div class="progress">
-      {[...STAGES].reverse().map((stage) => (
+      {[...SHOWN].reverse().map((stage) => (
         <span
           style={{
-            width: `${(100 * (counts[stage] ?? 0)) / tasks}%`,
+            width: `${(100 * (shares[stage] ?? 0)) / tasks}%`,
             background: `var(--${stage})`,
           }}
         />

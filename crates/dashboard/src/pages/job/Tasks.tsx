@@ -12,7 +12,7 @@ import { Attempts } from "./Attempts";
 import { Cells, cellsThatFit, type Range } from "./Cells";
 import { Progress } from "./Progress";
 import { Seats } from "./Seats";
-import { MEANINGS, STAGES } from "./stages";
+import { MEANINGS, SHOWN, withFailed } from "./stages";
 
 export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[] }) {
   const box = useRef<HTMLDivElement>(null);
@@ -27,6 +27,7 @@ export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[]
     zoom,
     params.query.cells,
   ]);
+  const counts = withFailed(grid.data?.counts ?? {}, grid.data?.failed ?? 0);
 
   function open(grid: Grid, range: Range) {
     if (range.count > 1) setZoom(range);
@@ -50,7 +51,7 @@ export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[]
     <>
       <Card title="Tasks" about={grid.data && hint(grid.data)} aside={controls}>
         {grid.data && grid.data.tasks_per_cell > 1 && (
-          <Progress counts={grid.data.counts} tasks={grid.data.count} />
+          <Progress counts={grid.data.counts} failed={counts.failed} tasks={grid.data.count} />
         )}
         <div ref={box}>
           <Loaded from={grid}>
@@ -65,16 +66,16 @@ export function Tasks({ job, claims }: { job: JobSummary; claims: RefutedClaim[]
           </Loaded>
         </div>
         <ul class="legend">
-          {STAGES.map((stage) => (
+          {SHOWN.map((stage) => (
             <li title={MEANINGS[stage]}>
               <i class="swatch" style={{ background: `var(--${stage})` }} />
-              {stage} <b>{number(grid.data?.counts[stage] ?? 0)}</b>
+              {stage} <b>{number(counts[stage] ?? 0)}</b>
             </li>
           ))}
         </ul>
         <details>
           <summary>What the stages mean</summary>
-          {STAGES.map((stage) => (
+          {SHOWN.map((stage) => (
             <p>
               <b>{stage}:</b> {MEANINGS[stage]}
             </p>

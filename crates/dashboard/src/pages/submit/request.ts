@@ -45,11 +45,13 @@ export interface Quoted {
   draft: Draft;
   job: SubmitJob;
   quote: Quote;
-  /** One task, as it ran here. `null` if it failed, or took too long. */
+  /** One task, as it ran here. `null` if it took too long. */
   trial: Trial | null;
 }
 
 export async function prepare(draft: Draft): Promise<Quoted> {
+  const args = argumentsOf(draft);
+  await checkDevices(draft);
   const shared = filesFor(draft.parts, "shared");
   const { program, reduce } = await programs(draft.parts, shared);
   // A program that cannot run is refused before a large input is copied.
@@ -60,7 +62,7 @@ export async function prepare(draft: Draft): Promise<Quoted> {
   const job: SubmitJob = {
     name: program.name,
     program: program.id,
-    args: [...leadingArgs(program).map(escapePlaceholders), ...words(draft.args)],
+    args: [...leadingArgs(program).map(escapePlaceholders), ...args],
     env: program.env,
     input: await input(draft),
     input_name: /(?<!\{)\{input\}/.test(draft.args) ? inputName(draft) : undefined,
@@ -74,6 +76,27 @@ export async function prepare(draft: Draft): Promise<Quoted> {
   const quote = await answer(api.POST("/v1/quote", { body: job }));
   const trial = await answer(api.POST("/v1/quote/trial", { body: job }));
   return { draft, job, quote, trial };
+}
+
+function argumentsOf({ args }: Draft): string[] {
+  try {
+    return words(args);
+  } catch {
+    throw new Error(
+      "in Arguments, a quote is not closed or a backslash comes last: write an apostrophe " +
+        'inside double quotes, as in `"it\'s"`',
+    );
+  }
+}
+
+/** Refuses a job that would wait for ever. */
+async function checkDevices({ mesh, fleetOnly }: Draft) {
+  if (!mesh || !fleetOnly) return;
+  const { members } = await answer(api.GET("/v1/fleet"));
+  if (members.some(({ is_here, is_removed }) => !is_here && !is_removed)) return;
+  throw new Error(
+    "your fleet has no other device: turn off “Only on my devices” or “Only on other peers”",
+  );
 }
 
 async function programs(parts: Part[], shared: File[]) {

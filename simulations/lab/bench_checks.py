@@ -80,7 +80,7 @@ def simulated(folder, task_s, workers, cheats, is_relayed):
     """The speed-up and the runs for each result of the same job, as means of five seeds."""
     scenario = (REPOSITORY / "simulations/speedup.toml").read_text()
     changes = {
-        '"laptop"\ncount = 1': f'"laptop"\ncount = 1\nis_relayed = {json.dumps(is_relayed)}',
+        'name = "laptop"': f'name = "laptop"\nis_relayed = {json.dumps(is_relayed)}',
         '"computers"\ncount = 10': f'"computers"\ncount = {workers - cheats}',
         '"phones"\ncount = 10\nspeed = 0.25': f'"cheats"\ncount = {cheats}\nbehaviour = "wrong"',
         "task_ms = 30000": f"task_ms = {round(1000 * task_s)}",

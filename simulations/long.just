@@ -138,7 +138,7 @@ checks:
     cargo build --release --locked --bin pocketmesh --bin pocketmesh-sim
     just long lab bench_checks.py
 
-# The same for a phone whose twelve homes come through a relay, and two of them cheat: 10 minutes. Needs the same.
+# The same for a phone whose twelve homes come through a relay, and two of them cheat: 15 minutes. Needs the same.
 relayed:
     cargo build --release --locked --bin pocketmesh --bin pocketmesh-sim
     just long lab test_relayed.py

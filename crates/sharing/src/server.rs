@@ -210,7 +210,7 @@ impl Server {
             Err(error) => return Ok(json!({"error": format!("the request is invalid: {error}")})),
         };
         let completion = async {
-            let body = prompt.body();
+            let body = prompt.body(loaded.software);
             let request = Request::new(self, loaded.software, prompt.route(), &body).await?;
             let events = Events::open(self, loaded, &request, progress).await?;
             chunks::read(events, prompt.route(), progress).await

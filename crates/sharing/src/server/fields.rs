@@ -137,7 +137,12 @@ const RESPONSE_FORMAT: Rule = one_of(&[
     ("json_schema", &[("json_schema", Object(&[NAMED_SCHEMA]))]),
 ]);
 
-const COMPLETIONS: Fields = &[("prompt", TEXTS), ("suffix", Plain), ("echo", Plain)];
+const COMPLETIONS: Fields = &[
+    ("prompt", TEXTS),
+    ("suffix", Plain),
+    ("echo", Plain),
+    ("raw", Plain),
+];
 
 const CHAT: Fields = &[
     ("messages", List(&Object(&[CHAT_MESSAGE]))),

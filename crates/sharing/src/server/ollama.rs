@@ -33,7 +33,7 @@ pub async fn keep_sampling(
     fields: &mut Object,
 ) -> Result<ServerRoute, ServerError> {
     let is_unread = |name: &&str| fields.contains_key(*name) && !is_read(route, name);
-    if let Some(unread) = fields::sampling().find(is_unread) {
+    if let Some(unread) = fields::sampling().chain(["raw"]).find(is_unread) {
         let own_route = match route {
             ServerRoute::Chat => ServerRoute::OllamaChat,
             ServerRoute::Completions => ServerRoute::OllamaGenerate,
@@ -55,7 +55,7 @@ pub async fn keep_sampling(
     Ok(route)
 }
 
-/// Whether Ollama reads this option of sampling on another API's route.
+/// Whether Ollama reads this option on another API's route.
 fn is_read(route: ServerRoute, name: &str) -> bool {
     match name {
         "temperature" | "top_p" => true,

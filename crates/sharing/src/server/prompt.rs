@@ -1,5 +1,6 @@
 //! Turns a line of `generate` into a request of OpenAI's API. A line with other fields is refused.
 
+use super::Software;
 use pocketmesh_api::sharing::ServerRoute;
 use serde::{Deserialize, Serialize, de::Error};
 use serde_json::{Map, Value, json, value::RawValue};
@@ -132,9 +133,11 @@ impl Prompt {
     }
 
     /// An option that the asker has left out keeps the server's default, as in a direct request.
-    pub fn body(&self) -> String {
+    pub fn body(&self, software: Software) -> String {
         let options = json!({
             "prompt": self.prompt,
+            // Otherwise Ollama puts a prompt into the model's template for chats.
+            "raw": (self.prompt.is_some() && software == Software::Ollama).then_some(true),
             "messages": self.messages,
             "max_tokens": self.max_tokens,
             "temperature": self.temperature,

@@ -133,3 +133,12 @@ async fn a_choice_of_tools_holds_or_the_request_fails() {
     assert!(choose(tool.clone()).await.answers[0]["whole"].is_object());
     assert_eq!(scene.arrived()["tools"], json!([tool]));
 }
+
+#[tokio::test]
+async fn a_prompt_that_is_no_chat_gets_no_template() {
+    let scene = Scene::new(Software::Ollama).await;
+    let line = json!({"prompt": "The Nile is", "chat": false});
+    scene.rig.ask(line.to_string()).await;
+    assert_eq!(scene.script.lock().requests[0].0, "/api/generate");
+    assert_eq!(scene.arrived()["raw"], true);
+}

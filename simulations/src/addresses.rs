@@ -88,11 +88,14 @@ impl Threat {
             }
             script = outage;
         }
-        sum(&plan, seeds, script, |report| {
-            let has_lies = report.figure("refutations") > 0.0;
-            assert!(has_lies || self != Self::CheatsReturnFirst, "nobody lied");
+        let mut refutations = 0.0;
+        let wrong = sum(&plan, seeds.clone(), script, |report| {
+            refutations += report.figure("refutations");
             report.figure("accepted_wrong") + report.figure("tasks_corrected")
-        })
+        })?;
+        let has_lies = refutations >= seeds.count() as f64;
+        anyhow::ensure!(has_lies, "{self:?} shows nothing: its cheats hardly lie");
+        Ok(wrong)
     }
 }
 
@@ -239,7 +242,7 @@ fn sum(
     plan: &Scenario,
     seeds: RangeInclusive<u64>,
     script: Script,
-    figure: impl Fn(&Report) -> f64,
+    mut figure: impl FnMut(&Report) -> f64,
 ) -> anyhow::Result<f64> {
     let mut sum = 0.0;
     for seed in seeds {

@@ -287,6 +287,8 @@ Grid = TypedDict(
         "cells": str,
         "count": int,
         "counts": dict[str, int],
+        "failed": int,
+        "failed_cells": list[int],
         "first_index": int,
         "from": int,
         "tasks_per_cell": int,
@@ -774,6 +776,9 @@ class S3Settings(TypedDict):
     secret_key: str
 
 
+SafetyState: TypeAlias = Literal["safe", "empty", "pending", "at_risk", "failing"]
+
+
 Scope: TypeAlias = Literal["internet", "local_network", "machine"]
 
 
@@ -995,11 +1000,6 @@ ToolKind: TypeAlias = Literal["function"]
 
 
 TransferWait: TypeAlias = Literal["offline", "relay_limit", "own_limit", "own_line", "silent_peer"]
-
-
-class Trial(TypedDict):
-    cost: Credits
-    task_ms: int
 
 
 class TrustedDevice(TypedDict):
@@ -1800,6 +1800,12 @@ class Rules(TypedDict):
     until: UnixTime | None
 
 
+class Safety(TypedDict):
+    locker: LockerId
+    state: SafetyState
+    text: str
+
+
 class SeatRow(TypedDict):
     assigned: UnixTime | None
     audit: bool
@@ -1992,6 +1998,12 @@ class Transfer(TypedDict):
     bytes_total: int
     left_ms: int | None
     wait: TransferWait | None
+
+
+class Trial(TypedDict):
+    cost: Credits
+    failed: NotRequired[FailedTask | None]
+    task_ms: int
 
 
 class TrustStatus(TypedDict):

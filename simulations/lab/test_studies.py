@@ -149,7 +149,7 @@ def test_tables_are_read_as_people_save_them(lab):
 
     for rows in [
         "age,ill\n10.5,no\n,yes\n20,\n",
-        "\ufeffIll;Age\r\nno;10,5\r\nyes;NA\r\n;20\r\n;\r\n",
+        "\ufeffIll;Age\r\nno;10,5\r\n;20\r\nyes;NA\r\n;\r\n",
         'sep=,\nage, "ill"\n"10,5", no\n\n-, YES\n2e1, no',
         "age\till\r10,5\tno\r\tno\r20\tno\r".encode("utf-16"),
     ]:

@@ -72,7 +72,8 @@ pub async fn run_and_tell(context: &Context, mut args: Run, tell: impl FnOnce(Jo
     let context = &custodian::of(context, &args).await?;
     let output = args.output.take();
     stored::with_output(context, output, async |output| {
-        run_on_files(context, Run { output, ..args }, tell).await
+        // Without optimisation, each caller has copies of this large future on its stack.
+        Box::pin(run_on_files(context, Run { output, ..args }, tell)).await
     })
     .await
 }

@@ -152,7 +152,7 @@ pub async fn with_output(
             ..Put::default()
         };
         let stored = interruptible(
-            put::run(here, &args, Mode::Put),
+            Box::pin(put::run(here, &args, Mode::Put)),
             "the result is not stored yet",
         )
         .await;

@@ -3,14 +3,11 @@
 
 use rustix::fs::{Access, access};
 use std::{
-    collections::VecDeque,
     fs,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
-/// The entries that are searched for each cell, those nearest to the top first. It takes milliseconds.
-const SEARCHED_MAX: usize = 2_000;
 /// Each one takes a mount. If there are more, the whole folder counts as private.
 const FOUND_MAX: usize = 200;
 
@@ -19,16 +16,13 @@ const FOUND_MAX: usize = 200;
 pub fn below(root: &Path, settled: &[PathBuf]) -> Vec<PathBuf> {
     let is_settled = |path: &Path| settled.iter().any(|folder| path.starts_with(folder));
     let mut found = Vec::new();
-    let mut open = VecDeque::new();
+    let mut open = Vec::new();
     // A link leads to a folder that is either absent in a cell, or lent.
     if !root.is_symlink() && !is_settled(root) {
-        open.push_back(root.to_owned());
+        open.push(root.to_owned());
     }
-    let mut left = SEARCHED_MAX;
-    while let Some(folder) = open.pop_front().filter(|_| left > 0) {
-        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-        for entry in entries.take(left) {
-            left -= 1;
+    while let Some(folder) = open.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let path = entry.path();
             let Some(about) = entry.metadata().ok().filter(|_| !is_settled(&path)) else {
                 continue;
@@ -43,7 +37,7 @@ pub fn below(root: &Path, settled: &[PathBuf]) -> Vec<PathBuf> {
                     found.push(path);
                 }
             } else if about.is_dir() {
-                open.push_back(path);
+                open.push(path);
             }
         }
     }

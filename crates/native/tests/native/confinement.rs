@@ -40,6 +40,10 @@ fn forbidden() -> Vec<(&'static str, String)> {
             "enter a private folder",
             "cat /usr/local/src/folder/file".into(),
         ),
+        (
+            "read a private file below many others",
+            "grep -q secret /usr/local/src/many/deep/file".into(),
+        ),
         ("write a named folder", "echo >$ROOT/lent/table".into()),
         (
             "see the environment",
@@ -133,7 +137,8 @@ fn attempt_all() {
     let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
     device.run(device.task(&pool, Some(loan.clone()))).unwrap();
     let install = "cd /usr/local/src; echo secret | tee file >public; mkdir -m 700 folder; \
-                   cp file folder; chmod 600 file; chmod 644 public";
+                   cp file folder; chmod 600 file; chmod 644 public; umask 022; \
+                   mkdir -p many/deep; cp -p file many/deep; cd many; seq 3000 | xargs touch";
     device.run(device.task(install, None)).unwrap();
     device
         .run(device.confined("cat /usr/local/src/public"))

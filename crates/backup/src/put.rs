@@ -96,12 +96,14 @@ impl Run {
             settings: settings.clone(),
             reads_attributes: mode != Mode::Put,
         };
+        let mut losses = walker.patterns.losses.clone();
         let mut tree = Tree::walk(walker).await;
         tracing::debug!(paths = tree.items.len(), "listed the source");
         if mode == Mode::Backup {
             tree.check_source()?;
         }
-        let (losses, tree) = blocking(move || (note_omissions(&mut tree), tree)).await;
+        let (omitted, tree) = blocking(move || (note_omissions(&mut tree), tree)).await;
+        losses.extend(omitted);
         let mut warnings = Vec::new();
         if mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
             let source = tree.root.place.display();

@@ -11,6 +11,8 @@ const PATTERNS: Limit = Limit {
     remedy: "exclude whole folders",
 };
 const HOMES: [&str; 3] = ["~/", "$HOME/", "${HOME}/"];
+const WILDCARDS: [char; 4] = ['*', '?', '[', '\\'];
+const BRACES: &str = "means its braces literally, as in git: write a pattern for each name";
 /// The classes that git knows inside brackets, and the library does not.
 const CLASSES: [(&str, &str); 8] = [
     ("[:alnum:]", "0-9A-Za-z"),
@@ -28,6 +30,8 @@ pub struct Patterns {
     matcher: Gitignore,
     /// One sentence for each pattern that probably does not do what was meant.
     pub notes: Vec<String>,
+    /// One for each exception that fails to keep the files which it names.
+    pub losses: Vec<String>,
 }
 
 struct Line {
@@ -65,12 +69,19 @@ impl Patterns {
         let matcher = builder
             .build()
             .map_err(|it| Usage::PatternFile(it.into()))?;
-        let note = |line: &Line| {
-            let flaw = line.flaw(&matcher, root)?;
-            Some(format!("{}the pattern {} {flaw}", line.origin, line.text))
-        };
-        let notes = lines.iter().filter_map(note).collect();
-        Ok(Self { matcher, notes })
+        let (mut notes, mut losses) = (Vec::new(), Vec::new());
+        for line in &lines {
+            let say = |flaw| format!("{}the pattern {} {flaw}", line.origin, line.text);
+            match line.loss(&matcher, root) {
+                Some(loss) => losses.push(say(loss)),
+                None => notes.extend(line.flaw(root).map(say)),
+            }
+        }
+        Ok(Self {
+            matcher,
+            notes,
+            losses,
+        })
     }
 
     pub fn excludes(&self, path: &Path, is_folder: bool) -> bool {
@@ -113,22 +124,41 @@ impl Line {
         Ok(())
     }
 
-    fn flaw(&self, matcher: &Gitignore, root: &Path) -> Option<&'static str> {
-        let (sign, pattern) = self.split();
-        if pattern.contains('{') && pattern.contains(',') {
-            return Some("means its braces literally, as in git: write a pattern for each name");
+    /// The pattern as a path, which may have wildcards.
+    fn path(&self) -> &str {
+        let path = self.inside.as_deref().unwrap_or(self.split().1);
+        path.trim_end_matches([' ', '/'])
+    }
+
+    fn has_braces(&self) -> bool {
+        self.text.contains('{') && self.text.contains(',')
+    }
+
+    fn loss(&self, matcher: &Gitignore, root: &Path) -> Option<&'static str> {
+        if !self.text.starts_with('!') {
+            return None;
+        }
+        let relative = Path::new(self.path().trim_start_matches('/'));
+        let mut above = relative.ancestors().skip(1).filter(|it| !it.is_empty());
+        let is_plain = |path: &&Path| !path.to_string_lossy().contains(WILDCARDS);
+        let named = relative.ancestors().find(is_plain)?;
+        if above.any(|it| matcher.matched(it, true).is_ignore()) && root.join(named).exists() {
+            return Some("brings nothing back from an excluded folder: exclude FOLDER/* instead");
+        }
+        self.has_braces().then_some(BRACES)
+    }
+
+    fn flaw(&self, root: &Path) -> Option<&'static str> {
+        let (_, pattern) = self.split();
+        if self.has_braces() {
+            return Some(BRACES);
         }
         if self.inside.is_none() && HOMES.iter().any(|it| pattern.starts_with(it)) {
             return Some("matches nothing: its path does not lead through the source");
         }
-        let path = self.inside.as_deref().unwrap_or(pattern);
-        let path = path.trim_end_matches([' ', '/']);
+        let path = self.path();
         let relative = Path::new(path.trim_start_matches('/'));
-        let mut above = relative.ancestors().skip(1).filter(|it| !it.is_empty());
-        if sign == "!" && above.any(|it| matcher.matched(it, true).is_ignore()) {
-            return Some("brings nothing back from an excluded folder: exclude FOLDER/* instead");
-        }
-        let is_plain = path.contains('/') && !path.contains(['*', '?', '[', '\\']);
+        let is_plain = path.contains('/') && !path.contains(WILDCARDS);
         (is_plain && root.join(relative).symlink_metadata().is_err()).then_some("matches nothing")
     }
 }
@@ -209,12 +239,14 @@ mod tests {
     fn a_pattern_without_effect_is_named() {
         let folder = tempfile::tempdir().unwrap();
         fs::create_dir_all(folder.path().join("d/tax")).unwrap();
-        for (lines, notes) in [
-            ("d/*\n!d/tax", 0),
-            ("d\n!d/tax", 1),
-            ("/typo\n~/*\n*.{a,b}", 3),
+        for (lines, counts) in [
+            ("d/*\n!d/tax", (0, 0)),
+            ("d\n!d/tax\n!d/*.pdf\n!*.{a,b}", (0, 3)),
+            ("e\n!e/*.pdf", (0, 0)),
+            ("/typo\n~/*\n*.{a,b}", (3, 0)),
         ] {
-            assert_eq!(patterns(lines, folder.path()).notes.len(), notes, "{lines}");
+            let Patterns { notes, losses, .. } = patterns(lines, folder.path());
+            assert_eq!((notes.len(), losses.len()), counts, "{lines}");
         }
     }
 

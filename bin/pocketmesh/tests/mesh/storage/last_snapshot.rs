@@ -109,11 +109,19 @@ fn a_new_device_with_old_files_hides_nothing(scene: &Scene) {
     scene.assert_has(heir, "e");
 }
 
+fn an_exception_without_effect_fails(scene: &Scene) {
+    scene.write("f/one", b"one");
+    scene.write("f/cache/tax", b"tax");
+    let backup = "storage backup f --exclude cache --exclude !cache/tax";
+    scene.fails(OWNER, backup, 3, "brings nothing back");
+}
+
 #[test]
 fn a_backed_up_folder_is_its_last_snapshot() {
     let scene = Scene::new(3);
     deleted_files_come_only_by_their_names(&scene);
     an_unfinished_run_is_no_state_of_its_folder(&scene);
     files_of_other_times_are_neither_mixed_in_nor_hidden(&scene);
+    an_exception_without_effect_fails(&scene);
     a_new_device_with_old_files_hides_nothing(&scene);
 }

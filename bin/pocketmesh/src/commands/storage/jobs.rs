@@ -10,6 +10,7 @@ use crate::{
     system::wait,
 };
 use pocketmesh_backup::{
+    latest::{self, Latest},
     listing::{self, View},
     paths,
     put::Mode,
@@ -87,11 +88,22 @@ pub async fn fetch_inputs(
         if !under.is_empty() {
             found = listing::find(&client, path, true, View::default()).await;
         }
-        let mut found = found?;
+        // A deleted file is no input, although `get` would find it by its name.
+        found?;
+        let Latest {
+            mut found,
+            problems,
+            ..
+        } = latest::find(&client, path, None).await?;
+        if let Some(problem) = problems.first() {
+            return Err(Error::failed(format!(
+                "{path} is not whole without {problem}"
+            )));
+        }
         // A link might lead to any file of this machine, and a folder's mode keep it from going.
         found
             .files
-            .retain(|file| paths::Kind::of(file) == paths::Kind::File);
+            .retain(|file| file.problem.is_some() || paths::Kind::of(file) == paths::Kind::File);
         let (dir, place) = stage(path)?;
         let tally = interruptible(
             get::fetch(context, &found, &place, Retrieval::default()),

@@ -29,6 +29,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const PAUSE_FACTOR: u32 = 20;
 /// In this time a signal arrives, and the clock of files advances.
 const SETTLING: Duration = Duration::from_millis(10);
+/// A look fails if the task has not stopped after so many of those times.
+const SETTLINGS_MAX: usize = 10;
 /// If looks fail for so long at the end of a run, the task gets a warning.
 const FAILING_MAX: Duration = Duration::from_secs(1);
 /// If they fail for so long while it runs, its owner learns of it. A large save takes seconds.
@@ -117,9 +119,8 @@ impl<'a> Checkpoints<'a> {
     pub fn prepare_end(&mut self, family: &Family) -> bool {
         // If this fails, the last copy stays.
         let _ = self.look(Some(family));
-        family.signal(Signal::STOP);
-        thread::park_timeout(SETTLING);
-        files::list(&self.folder).is_ok_and(|listing| require_closed(&listing, family).is_ok())
+        let listing = stop(family).and_then(|()| files::list(&self.folder));
+        listing.is_ok_and(|listing| require_closed(&listing, family).is_ok())
     }
 
     /// Saves what a task has left that has ended by its own will, but without success.
@@ -146,12 +147,7 @@ impl<'a> Checkpoints<'a> {
         if listing == self.saved {
             return Ok(());
         }
-        if let Some(family) = family {
-            require_closed(&listing, family)?;
-            // Otherwise a task that saves faster than we copy would never get a copy.
-            family.signal(Signal::STOP);
-            thread::park_timeout(SETTLING);
-        }
+        family.map_or(Ok(()), |family| require_closed(&listing, family))?;
         let staged = self.stage(family);
         family.inspect(|family| family.signal(Signal::CONT));
         let (listing, outline, copy) = staged?;
@@ -162,6 +158,8 @@ impl<'a> Checkpoints<'a> {
 
     /// Copies all files into one, in the order of their paths.
     fn stage(&self, family: Option<&Family>) -> Result<(Listing, Outline, File), Fault> {
+        // Otherwise a task that saves faster than we copy would never get a copy.
+        family.map_or(Ok(()), stop)?;
         let listing = files::list(&self.folder)?;
         family.map_or(Ok(()), |family| require_closed(&listing, family))?;
         let outline = self.outline(&listing);
@@ -258,6 +256,18 @@ fn fill(task: &Task, blobs: &dyn Blobs, place: &TaskFolder) -> io::Result<()> {
             Entry::Folder => files::create_folder(place.path(), path.as_ref()),
         }
     })
+}
+
+/// A task that is still within `open` may have emptied a file for which it has no descriptor yet.
+fn stop(family: &Family) -> io::Result<()> {
+    family.signal(Signal::STOP);
+    for _ in 0..SETTLINGS_MAX {
+        thread::park_timeout(SETTLING);
+        if family.has_stopped() {
+            return Ok(());
+        }
+    }
+    Err(io::Error::other("the task is too slow to pause"))
 }
 
 fn require_closed(listing: &Listing, family: &Family) -> io::Result<()> {

@@ -35,14 +35,54 @@ impl Family {
         }
     }
 
+    /// Whether each thread that `STOP` reaches has stopped or ended. A thread first finishes its
+    /// system call, which can take long on a busy device.
+    pub fn has_stopped(&self) -> bool {
+        let processes = self.folders().into_iter();
+        let mut threads = processes.flat_map(|process| numbered(&process.join("task")));
+        threads.all(|(id, folder)| {
+            Stat::of(&folder).is_none_or(|stat| stat.is_still || !self.is_reached(id, stat.group))
+        })
+    }
+
+    fn is_reached(&self, id: i32, group: i32) -> bool {
+        match self {
+            Self::Group { guard, .. } => group == guard.as_raw_nonzero().get() && id != group,
+            Self::Confined(_) => true,
+        }
+    }
+
     pub fn members(&self) -> Vec<Member> {
-        let folders = match self {
+        self.folders().into_iter().filter_map(Member::at).collect()
+    }
+
+    fn folders(&self) -> Vec<PathBuf> {
+        match self {
             Self::Group { guard, command } => descendants(*guard, *command),
             Self::Confined(cell) => numbered(&cell.proc())
                 .filter_map(|(id, folder)| (id != 1).then_some(folder))
                 .collect(),
-        };
-        folders.into_iter().filter_map(Member::at).collect()
+        }
+    }
+}
+
+/// What `/proc` says of a process or a thread.
+struct Stat {
+    /// Whether it has stopped or ended.
+    is_still: bool,
+    parent: i32,
+    group: i32,
+}
+
+impl Stat {
+    fn of(folder: &Path) -> Option<Self> {
+        let text = text_of(&folder.join("stat"));
+        let mut fields = text.rsplit_once(") ")?.1.split(' ');
+        Some(Self {
+            is_still: matches!(fields.next()?, "T" | "t" | "Z" | "X"),
+            parent: fields.next()?.parse().ok()?,
+            group: fields.next()?.parse().ok()?,
+        })
     }
 }
 
@@ -131,10 +171,7 @@ pub fn text_of(file: &Path) -> String {
 fn descendants(guard: Pid, command: Pid) -> Vec<PathBuf> {
     let mut others: Vec<_> = numbered(Path::new("/proc"))
         .filter_map(|(id, folder)| {
-            let stat = text_of(&folder.join("stat"));
-            let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-            let parent = fields.nth(1)?.parse().ok()?;
-            let group = fields.next()?.parse().ok()?;
+            let Stat { parent, group, .. } = Stat::of(&folder)?;
             Some([id, parent, group])
         })
         .collect();

@@ -422,6 +422,7 @@ impl Compute {
     ) {
         match &message.content {
             Message::Piece(piece) => self.transcripts.on_piece(peer.jobs(), from, piece),
+            Message::NativeForget(forget) if forget.is_answer => self.deletions.on_answer(&from),
             Message::NativeForget(_) if peer.consent().lends_to(&from) => {
                 self.belongings.on_request(from);
             }

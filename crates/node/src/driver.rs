@@ -43,7 +43,7 @@ use pocketmesh_network::{Event, Events};
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
 use pocketmesh_store::journal;
 use pocketmesh_types::{Bytes, PeerId};
-use pocketmesh_wire::{Message, envelope};
+use pocketmesh_wire::{Message, envelope, message::NativeForget};
 use requests::Commands;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -532,6 +532,9 @@ impl Driver {
                     _ => {}
                 }
                 self.compute.on_received(from, &message, bytes, &self.peer);
+                if let Message::NativeForget(NativeForget { is_answer: false }) = message.content {
+                    self.send(from, &NativeForget { is_answer: true }.into(), Vec::new());
+                }
                 self.tell(Input::MessageReceived { from, message }).await;
                 self.compute.on_handled();
                 let done = self.peer.done_with(&from);

@@ -203,7 +203,7 @@ messages! {
     NativeStop, "native-stop", sealed: false, max: limits::BID_BYTES_MAX;
     /// What native tasks have written and used so far.
     NativeProgress, "native-progress", sealed: false, max: 4 * limits::MESSAGE_BYTES_TARGET;
-    /// A borrower asks its lender to delete its data.
+    /// A borrower asks its lender to delete its data, or the lender answers.
     NativeForget, "native-forget", sealed: false, max: limits::BID_BYTES_MAX;
 }
 

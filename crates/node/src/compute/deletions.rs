@@ -38,15 +38,19 @@ impl Deletions {
         }
     }
 
-    /// The lenders that have to be asked now.
-    pub fn take_connected(&self, peer: &Peer) -> Vec<PeerId> {
+    /// The lenders that have to be asked now. Each is asked until it answers, because the
+    /// connection to a killed one lasts for a while.
+    pub fn connected(&self, peer: &Peer) -> Vec<PeerId> {
+        let mut due = Vec::from_iter(self.lenders.lock().iter().copied());
+        due.retain(|lender| peer.compatible_peers().any(|it| it == lender));
+        due
+    }
+
+    pub fn on_answer(&self, lender: &PeerId) {
         let mut all = self.lenders.lock();
-        let is_connected = |lender: &PeerId| peer.compatible_peers().any(|it| it == lender);
-        let due = Vec::from_iter(all.extract_if(.., is_connected));
-        if !due.is_empty() {
+        if all.remove(lender) {
             self.save(&all);
         }
-        due
     }
 
     fn save(&self, lenders: &BTreeSet<PeerId>) {

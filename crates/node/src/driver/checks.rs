@@ -46,8 +46,12 @@ impl Driver {
         self.check_room().await?;
         self.compute.review_blobs(&self.peer);
         self.compute.try_again(&self.peer);
-        for lender in self.compute.deletions().take_connected(&self.peer) {
-            self.send(lender, &NativeForget {}.into(), Vec::new());
+        for lender in self.compute.deletions().connected(&self.peer) {
+            self.send(
+                lender,
+                &NativeForget { is_answer: false }.into(),
+                Vec::new(),
+            );
         }
         Ok(())
     }

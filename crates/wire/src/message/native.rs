@@ -44,7 +44,10 @@ impl Check for NativeStop {
 
 /// A borrower asks its lender to delete all that it keeps for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NativeForget {}
+pub struct NativeForget {
+    /// Whether this is the lender's word that it has noted the request.
+    pub is_answer: bool,
+}
 
 impl Check for NativeForget {
     fn check(&self) -> Result<(), BoundError> {

@@ -382,7 +382,7 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
             tasks: vec![(lease, 7, progress())],
         }
         .into(),
-        NativeForget {}.into(),
+        NativeForget { is_answer: false }.into(),
     ]
 }
 

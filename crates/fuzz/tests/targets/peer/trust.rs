@@ -44,7 +44,10 @@ pub fn message(
             speed: rng.arbitrary()?,
         }
         .into(),
-        (2, _) if rng.ratio(1, 8)? => NativeForget {}.into(),
+        (2, _) if rng.ratio(1, 8)? => NativeForget {
+            is_answer: rng.arbitrary()?,
+        }
+        .into(),
         (2, _) => {
             let terms = NativeTerms {
                 is_loan: rng.ratio(7, 8)?,

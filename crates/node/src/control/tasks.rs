@@ -121,8 +121,9 @@ async fn remove(server: &ControlServer, id: JobId) -> Answer<()> {
 /// After a restart, a job no longer knows who has had its files. So all lenders are asked.
 fn ask_lenders_to_delete(driver: &Driver) {
     let earlier = driver.grants().hours().borrowed.keys();
-    let present = driver.peer().consent().lenders().map(|(lender, _)| lender);
-    let lenders = earlier.chain(present).copied();
+    // A lender that has left after a few seconds is not among those yet, but it is trusted.
+    let trusted = driver.peer().consent().trusted();
+    let lenders = earlier.chain(trusted).copied();
     driver.compute().deletions().ask(lenders);
 }
 

@@ -35,7 +35,7 @@ const SETTLINGS_MAX: usize = 10;
 const FAILING_MAX: Duration = Duration::from_secs(1);
 /// If they fail for so long while it runs, its owner learns of it. A large save takes seconds.
 const UNREPORTED_MAX: Duration = Duration::from_secs(3);
-/// The longest wait for another look while a file is open.
+/// The longest wait for another look while a file is open, or the task does not pause.
 const RETRY_MAX: Duration = Duration::from_millis(250);
 
 /// The checkpoints of one run.
@@ -98,7 +98,7 @@ impl<'a> Checkpoints<'a> {
             }
             // Usually the task is saving right now. The gap before its next save may be short.
             Err(Fault::Device(error)) => {
-                let is_open = error.kind() == io::ErrorKind::ResourceBusy;
+                let is_busy = error.kind() == io::ErrorKind::ResourceBusy;
                 let since = self.failure.take().map_or(began, |(since, _)| since);
                 if self.reported.is_none() && since.elapsed() > UNREPORTED_MAX {
                     self.reported = Some(false);
@@ -106,7 +106,7 @@ impl<'a> Checkpoints<'a> {
                 }
                 self.failure = Some((since, error));
                 let pause = began.elapsed() * PAUSE_FACTOR;
-                if is_open { pause.min(RETRY_MAX) } else { pause }
+                if is_busy { pause.min(RETRY_MAX) } else { pause }
             }
             Err(fault) => return Err(fault),
         };
@@ -267,7 +267,8 @@ fn stop(family: &Family) -> io::Result<()> {
             return Ok(());
         }
     }
-    Err(io::Error::other("the task is too slow to pause"))
+    let why = "the task is too slow to pause";
+    Err(io::Error::new(io::ErrorKind::ResourceBusy, why))
 }
 
 fn require_closed(listing: &Listing, family: &Family) -> io::Result<()> {

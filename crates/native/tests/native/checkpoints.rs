@@ -49,7 +49,8 @@ pub fn an_open_file_gets_a_warning_and_a_large_one_fails() {
         Output::default(),
         device.confined("exec sleep 5 >checkpoint/state"),
     );
-    assert!(device.run(open).unwrap().contains("stays open for writing"));
+    let said = device.run(open).unwrap();
+    assert!(said.contains("stays open for writing"), "{said}");
     let mut large = from(
         Output::default(),
         device.confined("seq 999 >checkpoint/a; sleep 600"),

@@ -103,6 +103,20 @@ fn a_new_job_gets_the_next_free_core_although_an_older_one_has_many_tasks() {
 }
 
 #[test]
+fn a_stream_of_new_jobs_does_not_starve_an_older_one() {
+    let (mut world, owner, lenders) = lab(1);
+    world.set_speed(&lenders, seconds(10));
+    let sweep = submit(&mut world, owner, &named("sweep", long(500, |_| {})), ONLY);
+    // Both cores could serve nothing but these.
+    for number in 0..60 {
+        submit(&mut world, owner, &named(number, long(1, |_| {})), ONLY);
+        world.run_for(seconds(if number < 4 { 0 } else { 5 }));
+    }
+    let finished = world.finals(owner, sweep).len();
+    assert!((6..30).contains(&finished), "{finished}");
+}
+
+#[test]
 fn small_tasks_do_not_keep_a_large_one_waiting_for_ever() {
     let (mut world, owner, _) = lab(1);
     submit(&mut world, owner, &named("small", long(50, |_| {})), ONLY);

@@ -8,7 +8,7 @@ use crate::{
     context::Context,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
-use pocketmesh_types::{Exit, JobId, PeerId, TaskIndex};
+use pocketmesh_types::{Exit, Instant, JobId, PeerId, TaskIndex};
 
 /// After so many failures in a row, a device that has finished no task of the job is in doubt.
 const FAILURES_AT_FIRST: u32 = 3;
@@ -27,6 +27,7 @@ pub struct Attempts {
     failed: BTreeMap<TaskIndex, Failed>,
     /// The last worker that has returned each task without an outcome.
     returned_by: BTreeMap<TaskIndex, PeerId>,
+    last_turn: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -73,11 +74,22 @@ impl Attempts {
             devices: BTreeMap::new(),
             failed: BTreeMap::new(),
             returned_by: BTreeMap::new(),
+            last_turn: Instant::default(),
         }
     }
 
     pub fn placement(&self) -> &Placement {
         &self.placement
+    }
+
+    /// When the job began, or when one of its attempts last began or ended.
+    pub fn last_turn(&self) -> Instant {
+        self.last_turn
+    }
+
+    /// The job goes to the end of the line for cores.
+    pub fn on_turn(&mut self, now: Instant) {
+        self.last_turn = now;
     }
 
     /// The devices that fail what others finish.
@@ -198,7 +210,8 @@ impl Attempts {
     }
 
     /// A task is given to a device. Says why, if it has failed before.
-    pub fn on_placed(&self, context: &mut Context, task: TaskIndex, device: PeerId) {
+    pub fn on_placed(&mut self, context: &mut Context, task: TaskIndex, device: PeerId) {
+        self.on_turn(context.now);
         if let Some(&Failed { why, .. }) = self.failed.get(&task) {
             context.notify(Event::Retried {
                 job: self.job,

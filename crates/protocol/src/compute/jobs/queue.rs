@@ -8,7 +8,7 @@ use super::{devices::Device, submissions::Submissions, table::Table, view::JobVi
 use crate::context::Context;
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::{cmp::Reverse, time::Duration};
-use pocketmesh_types::{JobId, Native, PeerId, Resources, UnixTime, limits};
+use pocketmesh_types::{Instant, JobId, Native, PeerId, Resources, UnixTime, limits};
 
 /// The least time between two looks for which no message or run has given a reason.
 pub const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -27,12 +27,12 @@ struct Room {
     is_reserved: bool,
 }
 
-/// A job's place in the line. One that holds fewer cores comes first, then one that has had fewer,
-/// and then the older one.
+/// A job's place in the line. One that holds fewer cores comes first, then the one that has waited
+/// longest, and then the older one. So neither a long job nor a stream of new ones starves the other.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     cores: usize,
-    cores_so_far: usize,
+    waits_since: Instant,
     submitted: UnixTime,
     job: JobId,
 }
@@ -87,11 +87,10 @@ impl Place {
     fn of((job, native): (JobView<'_>, &Native)) -> Option<Self> {
         let elsewhere = job.live().map(|(_, granted)| granted.running().len());
         let tasks = job.own_runs().taken() + elsewhere.sum::<usize>();
-        let begun = (job.spec().tasks as usize).saturating_sub(job.waiting_tasks());
         let each = usize::from(native.needs.cores());
         (job.waiting_tasks() > 0).then(|| Self {
             cores: tasks * each,
-            cores_so_far: begun.saturating_mul(each),
+            waits_since: job.attempts().last_turn(),
             submitted: job.submitted_at(),
             job: job.id(),
         })

@@ -151,6 +151,7 @@ impl Finals<'_> {
             took: seat.map(|seat| context.now.since(seat.assigned)),
             result: result.clone(),
         })));
+        self.attempts.on_turn(context.now);
         let last = if self.spec.is_success(outcome.exit) {
             self.attempts.on_success(context, task, device);
             Some(result)

@@ -332,6 +332,7 @@ impl Job {
         if self.spec.is_native() && self.life.is_restored() {
             self.life.wait_until(context.now + REPORTS_WITHIN);
         }
+        self.attempts.on_turn(context.now);
         self.follow_plan(context);
         // The crash may have come between a refutation in another job and its record for this one.
         let is_refuted =

@@ -16,7 +16,7 @@ use pocketmesh_io::{
     atomic_file::{self, Access},
     files::sync_all_of,
 };
-use pocketmesh_types::{Exit, Hash, JobId, PeerId, PythonEnvironment, limits};
+use pocketmesh_types::{Exit, Hash, JobId, PeerId, PythonEnvironment, limits, native::TOO_LARGE};
 use std::{
     collections::BTreeMap,
     env, fs,
@@ -112,7 +112,9 @@ impl Request<'_> {
         match ended {
             Ok(Exit::Code(0)) => return Ok(None),
             // The watchdog's reason says more than the step's last words.
-            Err(fault @ (Fault::Device(_) | Fault::Task(FAILED, _))) => return Err(fault),
+            Err(fault @ (Fault::Device(_) | Fault::Task(FAILED | TOO_LARGE, _))) => {
+                return Err(fault);
+            }
             Ok(_) | Err(Fault::Task(..)) => {}
         }
         let mut complaint = Vec::new();

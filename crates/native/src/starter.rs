@@ -121,6 +121,7 @@ impl Starter {
         let quota_in = |scratch: &Path, without_sockets| {
             io::Result::Ok(Quota {
                 memory: task.memory.or(Some(task.memory_share)),
+                is_memory_a_share: task.memory.is_none(),
                 disk: Some(Disk::new(scratch, here, loan.disk)?),
                 without_sockets,
             })

@@ -12,6 +12,7 @@ use crate::{
     process::TICK,
     task::{FAILED, Fault},
 };
+use pocketmesh_types::native::TOO_LARGE;
 use rustix::process::Signal;
 use std::{
     collections::BTreeMap,
@@ -42,6 +43,8 @@ const RELAXED: u32 = 10;
 #[derive(Default)]
 pub struct Quota {
     pub memory: Option<u64>,
+    /// Whether `memory` is this device's share for the command, and not what its job has asked for.
+    pub is_memory_a_share: bool,
     /// Only a confined command has one, and only then are its processes counted.
     pub disk: Option<Disk>,
     /// The folders in which no socket of the device may appear.
@@ -159,7 +162,12 @@ impl Quota {
             "the task took more than {} MiB of memory: ask for more with `--needs memory=SIZE`",
             limit >> 20
         );
-        Err(Fault::Task(FAILED, why))
+        let exit = if self.is_memory_a_share {
+            TOO_LARGE
+        } else {
+            FAILED
+        };
+        Err(Fault::Task(exit, why))
     }
 }
 
@@ -175,23 +183,28 @@ impl Disk {
 
     fn check(&self, nameless: u64) -> Result<(), Fault> {
         let named: io::Result<u64> = self.folders.iter().map(|path| files::size(path)).sum();
-        let why = match named {
-            Err(error) if pocketmesh_io::is_shortage(&error) => return Err(error.into()),
+        match named {
+            Err(error) if pocketmesh_io::is_shortage(&error) => Err(error.into()),
             // A folder that the daemon cannot read could hold any amount.
-            Err(error) => format!(
-                "cannot measure the task's use of the disk: {error}; keep its folders few and \
-                 readable"
-            ),
-            Ok(named) if named + nameless > self.limit => format!(
-                "the task took more than {} MiB of disk: write less, or ask the lender for more with \
-                 `pocketmesh lend --disk`",
-                self.limit >> 20
-            ),
-            Ok(_) if free_bytes(&self.folders[0])? < self.free_min => {
-                return Err(Fault::Device(io::ErrorKind::StorageFull.into()));
+            Err(error) => {
+                let why = format!(
+                    "cannot measure the task's use of the disk: {error}; keep its folders few and \
+                     readable"
+                );
+                Err(Fault::Task(FAILED, why))
             }
-            Ok(_) => return Ok(()),
-        };
-        Err(Fault::Task(FAILED, why))
+            Ok(named) if named + nameless > self.limit => {
+                let why = format!(
+                    "the task took more than {} MiB of disk: write less, or ask the lender for more \
+                     with `pocketmesh lend --disk`",
+                    self.limit >> 20
+                );
+                Err(Fault::Task(TOO_LARGE, why))
+            }
+            Ok(_) if free_bytes(&self.folders[0])? < self.free_min => {
+                Err(Fault::Device(io::ErrorKind::StorageFull.into()))
+            }
+            Ok(_) => Ok(()),
+        }
     }
 }

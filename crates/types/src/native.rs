@@ -2,7 +2,7 @@
 //! one owner, and on those that others lend. specs/protocol/native.md.
 
 use crate::{
-    BlobId, JobSpec, Output, PeerId, Policy, folder,
+    BlobId, Exit, JobSpec, Output, PeerId, Policy, folder,
     job::{Invalid, TaskLimits},
     limits,
     placeholder::{Row, fill_columns, with_index},
@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 pub const NAMES_MAX: usize = 16;
 /// The longest of these, in bytes. All of them fit into a small message.
 pub const NAME_BYTES_MAX: usize = 64;
+/// How a task ends that needs more than its lender gives. It is Linux's number for an exceeded
+/// quota, which shells and common tools do not use as an exit code.
+pub const TOO_LARGE: Exit = Exit::Code(122);
 /// A task that needs this label, and states no number of cards, gets one where a device has some.
 const GPU_LABEL: &str = "gpu";
 /// The first process of a confined task runs from these before it gives up its rights, or the

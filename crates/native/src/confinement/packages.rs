@@ -147,6 +147,7 @@ impl Installer<'_> {
         log.add(task, &[&plan.order.command, lines].concat())?;
         let quota = Quota {
             memory: Some(task.memory_share.max(MEMORY_BYTES_MIN)),
+            is_memory_a_share: true,
             disk: Some(Disk::new(plan.view.scratch(), &self.all, self.loan.disk)?),
             without_sockets: plan.view.watched_for_sockets(),
         };

@@ -214,6 +214,7 @@ fn describe_task(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
         } => {
             let why = match why {
                 Retry::NotStarted => "its command could not start",
+                Retry::TooLarge => "it has needed more than its device lends",
                 Retry::DeviceInDoubt => {
                     "it has failed on a device that fails one task after another"
                 }

@@ -128,8 +128,8 @@ fn small_tasks_do_not_keep_a_large_one_waiting_for_ever() {
 
 #[test]
 fn a_device_that_fails_what_others_finish_fails_few_tasks_and_is_named() {
-    // A shell that cannot find a command ends with 127.
-    for (code, failures_max) in [(127, 0), (1, 2)] {
+    // A shell that cannot find a command ends with 127, and a task beyond its loan with 122.
+    for (code, failures_max) in [(127, 0), (122, 0), (1, 2)] {
         let (mut world, owner, lenders) = lab(2);
         spoil(&mut world, lenders[0], code);
         let id = submit(&mut world, owner, &long(40, |_| {}), ONLY);
@@ -143,7 +143,7 @@ fn a_device_that_fails_what_others_finish_fails_few_tasks_and_is_named() {
 
 #[test]
 fn a_command_that_fails_everywhere_ends_and_blames_no_device() {
-    for code in [1, 127] {
+    for code in [1, 122, 127] {
         let (mut world, owner, lenders) = lab(3);
         for &lender in &lenders {
             spoil(&mut world, lender, code);

@@ -8,7 +8,7 @@ use crate::{
     context::Context,
 };
 use alloc::collections::{BTreeMap, BTreeSet};
-use pocketmesh_types::{Exit, Instant, JobId, PeerId, TaskIndex};
+use pocketmesh_types::{Exit, Instant, JobId, PeerId, TaskIndex, native::TOO_LARGE};
 
 /// After so many failures in a row, a device that has finished no task of the job is in doubt.
 const FAILURES_AT_FIRST: u32 = 3;
@@ -175,6 +175,8 @@ impl Attempts {
         let exit = result.outcome.map(|outcome| outcome.exit);
         let why = if exit.is_some_and(|exit| NOT_STARTED.contains(&exit)) {
             Retry::NotStarted
+        } else if exit == Some(TOO_LARGE) {
+            Retry::TooLarge
         } else if !is_sound && on.iter().any(|device| self.is_in_doubt(device)) {
             Retry::DeviceInDoubt
         } else {

@@ -3,23 +3,19 @@
 No value of the script's is sent, since it may be a secret. specs/protocol/executor.md §5.
 """
 
-import ast
 import functools
-import inspect
 import mmap
 import os
-import pickle
-import subprocess
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from .._errors import CannotTravel
-from .._task import places, variables
+from .._task import variables
 from .._task.places import Place
 from . import installed
 from .modules import NEVER_SENT, top
+from .survey import Survey
 
 # `_task/settings.py` has the settings of these, if they have any that change a result.
 _KNOWN = {"cloudpickle", "joblib", "mpmath", "numpy", "pandas", "scipy", "sklearn"}
@@ -30,44 +26,23 @@ def unknown_among(modules: Iterable[str]) -> list[str]:
     return sorted(set(map(top, modules)) - sys.stdlib_module_names - _KNOWN - set(NEVER_SENT))
 
 
-def changed_places(library: str) -> dict[Place, object]:
-    """The places that the script has changed, with the values that an import puts there."""
-    prefix = f"{library}."
-    loaded = (name for name in list(sys.modules) if f"{name}.".startswith(prefix))
-    defaults = _after_import(tuple(name for name in loaded if not name.endswith(".__main__")))
-    # An object in the place of `None` is mostly a client or a pool that is made on first use.
-    return {
-        place: default
-        for place, default in defaults.items()
-        if not places.holds(place, default)
-        and places.is_plain(places.read(place))
-        and place[1] not in _left_by_loops(place[0])
-    }
+def changed_places(library: str) -> dict[Place, bytes]:
+    """The places that the script has changed in a package, or in those that it depends on.
+
+    Each has the digest of the value that an import puts there.
+    """
+    packages = _with_dependencies(library)
+    loaded = (name for name in list(sys.modules) if top(name) in packages)
+    return _survey_of(tuple(name for name in loaded if not name.endswith(".__main__"))).changed()
 
 
 @functools.cache
-def _left_by_loops(module: str) -> set[str]:
-    """After a loop over a set, these globals differ between processes."""
-    try:
-        body = ast.parse(inspect.getsource(sys.modules[module])).body
-    except (OSError, TypeError):
-        return set()
-    nodes = (node for loop in body if isinstance(loop, ast.For) for node in ast.walk(loop))
-    return {it.id for it in nodes if isinstance(it, ast.Name) and isinstance(it.ctx, ast.Store)}
+def _with_dependencies(library: str) -> set[str]:
+    needed = {package.requirement for package in installed.packages_for(library, leaves=_KNOWN)}
+    return {library, *unknown_among(installed.modules_of(needed))}
 
 
-@functools.lru_cache(maxsize=64)
-def _after_import(modules: tuple[str, ...]) -> dict[Place, object]:
-    """Asks a new process. A worker's values could differ only because it is another device."""
-    question = pickle.dumps((sys.path, modules))
-    ran = subprocess.run(
-        [sys.executable, "-B", "-P", places.__file__], input=question, capture_output=True
-    )
-    if ran.returncode:
-        said = ran.stderr.decode(errors="replace")[-1000:]
-        raise CannotTravel(f"a new process cannot import `{top(modules[0])}`: {said}")
-    defaults: dict[Place, object] = pickle.loads(ran.stdout)
-    return defaults
+_survey_of = functools.lru_cache(maxsize=16)(Survey)
 
 
 def compiled_variables(library: str) -> list[str]:

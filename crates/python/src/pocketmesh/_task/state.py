@@ -33,7 +33,7 @@ _kept: dict[tuple[int, str], object] = {}
 _kept_modules: set[str] = set()
 _originals: dict[int, object] = {}
 """By `id`: the objects of the initializer that take the place of those in the present state."""
-_expected: list[tuple[str, dict[places.Place, object], Sequence[str]]] = []
+_expected: list[tuple[str, dict[places.Place, bytes], Sequence[str]]] = []
 
 
 class Withheld:
@@ -167,7 +167,7 @@ def forget_module(name: str) -> None:
             _set(sys.modules[parent], last, _ABSENT)
 
 
-def expect(library: str, defaults: dict[places.Place, object], names: Sequence[str]) -> None:
+def expect(library: str, defaults: dict[places.Place, bytes], names: Sequence[str]) -> None:
     """The script has changed these places and variables of a library. Calls must set them too."""
     _expected.append((library, defaults, names))
 
@@ -175,10 +175,11 @@ def expect(library: str, defaults: dict[places.Place, object], names: Sequence[s
 def note_unset() -> None:
     """Is due after each call, since the call may set what is expected."""
     for library, defaults, names in _expected:
+        reader = places.Reader()
         for place, default in defaults.items():
-            if places.holds(place, default):
+            if reader.digest(place) == default:
                 reason = (
-                    f"the script has changed `{'.'.join(place)}`, but the state of installed "
+                    f"the script has changed `{''.join(place)}`, but the state of installed "
                     "packages is not sent: change it in the function too, or in `initializer=`"
                 )
                 misses.note("refusal", reason)

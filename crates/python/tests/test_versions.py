@@ -28,6 +28,13 @@ def install(tmp_path, monkeypatch):
     return install
 
 
+def is_pair(value):
+    match value:
+        case [_, _]:
+            return True
+    return False
+
+
 def test_another_minor_version_is_refused_until_the_user_accepts_the_sandbox_s(alone, install):
     install("numpy", "2.2.6")
     for modules in ([], ["numpy==2.2"], ["scipy==1.18"]):
@@ -58,9 +65,15 @@ def test_the_last_numpy_of_python_3_11_is_refused_only_for_changed_functions(alo
         # These are real in numpy 2.4, and complex in 2.5.
         with pytest.raises(CannotTravel, match="the results of `roots`"):
             ex.submit(lambda: np.polynomial.Chebyshev([1, 2, 3]).roots())
+        # In numpy 2.4, this is the array itself.
+        with pytest.raises(CannotTravel, match="the results of `real`"):
+            ex.submit(lambda: np.array([1 + 2j], object).real)
+        # Only from numpy 2.5 on does an array match.
+        with pytest.raises(CannotTravel, match=r"the results of `case \[...\]`"):
+            ex.submit(is_pair, np.ones(2))
 
 
-def test_a_changed_function_counts_within_a_package_too(alone, install, tmp_path):
+def test_a_package_on_top_of_that_numpy_is_refused(alone, install, tmp_path):
     install("numpy", "2.4.6")
     files = {
         "spectra.py": "import numpy\ndef largest(a): return max(numpy.linalg.eigvals(a))",
@@ -69,7 +82,7 @@ def test_a_changed_function_counts_within_a_package_too(alone, install, tmp_path
     files["spectra-1.dist-info/RECORD"] = "".join(f"{name},,\n" for name in files)
     write(tmp_path / "site-packages", files)
     largest = importlib.import_module("spectra").largest
-    with Executor(alone) as ex, pytest.raises(CannotTravel, match="the results of `eigvals`"):
+    with Executor(alone) as ex, pytest.raises(CannotTravel, match="the results of `spectra`"):
         ex.submit(largest, np.eye(2))
 
 

@@ -26,6 +26,7 @@ import cloudpickle
 from .._errors import CannotTravel
 from .._task import generators, rebuild
 from . import classes, modules, search_trees, sources
+from .versions import SEQUENCE_PATTERN
 
 _CACHED = type(functools.cache(len))
 _WORD_CHARACTERS_MAX = 32
@@ -225,8 +226,12 @@ def _bytecode_of(code: types.CodeType, file: str) -> tuple[bytes, dict[int, str]
 
 @functools.lru_cache(maxsize=4096)
 def words_in(code: types.CodeType) -> frozenset[str]:
-    parts = (inner.co_names + inner.co_consts for inner in sources.nested(code))
-    return frozenset().union(*map(short_texts, parts))
+    words = set()
+    for inner in sources.nested(code):
+        words |= short_texts(inner.co_names + inner.co_consts)
+        if dis.opmap["MATCH_SEQUENCE"] in inner.co_code[::2]:
+            words.add(SEQUENCE_PATTERN)
+    return frozenset(words)
 
 
 def short_texts(values: Iterable[object]) -> set[str]:

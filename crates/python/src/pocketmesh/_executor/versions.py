@@ -13,14 +13,17 @@ from . import installed
 _MODULES = {"numpy": "numpy", "pandas": "pandas", "scipy": "scipy", "scikit-learn": "sklearn"}
 
 _PIN = re.compile(rf"({'|'.join(_MODULES.values())})==\d+\.\d+")
-_CALL = re.compile(rb"\b\w+(?=\()")
 
-# Python 3.11 cannot install the sandbox's numpy. Between these two versions, numpy's release notes
-# name few functions that return other numbers. So only calls that name one of them, or one of
-# numpy's own that passes their results on, are refused.
-_RANDOM = {"binomial", "multinomial"}
-_EIGENVALUES = {"eig", "eigvals", "roots", "chebroots", "hermeroots", "legroots"}
-_CHANGED_FUNCTIONS = {("numpy", "2.4", "2.5"): _RANDOM | _EIGENVALUES}
+SEQUENCE_PATTERN = "case [...]"
+"""Among the words of some code, this stands for a `match` with such a pattern."""
+
+# Python 3.11 cannot install the sandbox's numpy. So the version before it passes, unless calls use
+# something whose results differ. executor.md §1 says how to find these names.
+_CHANGED_IN_NUMPY = """binomial multinomial random_raw set_bit_generator
+    eig eigvals roots chebroots hermeroots hermroots lagroots legroots polyroots
+    real imag isreal iscomplex sign negative nextafter nanpercentile nanquantile hfft ifft2 irfft2
+    char strings StringDType fill_value filled byteswap meshgrid nditer unravel_index""".split()
+_CHANGED = {("numpy", "2.4", "2.5"): [*_CHANGED_IN_NUMPY, SEQUENCE_PATTERN]}
 
 
 def pins_among(modules: Collection[str]) -> set[str]:
@@ -40,15 +43,14 @@ class Versions:
         self._of_sandbox = {name: _minor(of_sandbox[name]) for name in _MODULES}
         self._pins = pins
         self._changed: dict[str, installed.Package] = {}
-        """The functions that calls must not name, with their packages."""
-        self._named_by_packages: set[str] = set()
+        """The words that calls must not use, with their packages."""
+        self._callers: dict[str, str] = {}
+        """For each package of the sandbox, one that travels as files and requires it."""
 
     def read(self, package: installed.Package) -> None:
-        """Takes a package that travels as files, and may call a changed function for the user."""
-        if any(wanted.name == "numpy" and not wanted.marker for wanted in package.requirements):
-            sources = (text for path, text in package.files.items() if path.endswith(".py"))
-            called = {word for text in sources for word in _CALL.findall(text)}
-            self._named_by_packages |= {word.decode() for word in called}
+        """Takes a package that travels as files, and may use anything of those that it requires."""
+        required = (wanted.name for wanted in package.requirements if not wanted.marker)
+        self._callers |= dict.fromkeys(required, package.name)
 
     def compare(self, imported: Collection[str]) -> None:
         """Takes the top-level modules that calls import. Their dependencies count too."""
@@ -58,14 +60,15 @@ class Versions:
                 continue
             own = _minor(package.version)
             theirs = self._of_sandbox[package.name]
-            if functions := _CHANGED_FUNCTIONS.get((package.name, own, theirs)):
-                self._changed |= dict.fromkeys(functions, package)
+            if words := _CHANGED.get((package.name, own, theirs)):
+                self._changed |= dict.fromkeys(words, package)
             elif own != theirs:
                 raise self._refusal(package, "results")
 
     def refuse_changed_functions(self, words: set[str]) -> None:
-        for function in sorted((words | self._named_by_packages) & self._changed.keys()):
-            raise self._refusal(self._changed[function], f"the results of `{function}`")
+        for word, package in self._changed.items():
+            if user := word if word in words else self._callers.get(package.name):
+                raise self._refusal(package, f"the results of `{user}`")
 
     def _pin(self, package: installed.Package) -> str:
         return f"{_MODULES[package.name]}=={self._of_sandbox[package.name]}"

@@ -120,7 +120,9 @@ fn device_called(driver: &Driver, name: &str) -> Answer<PeerId> {
     let members = devices.into_iter().map(|it| (it.name, it.peer));
     let known = Vec::from_iter(members.chain(lenders.into_iter().map(|it| (it.name, it.peer))));
     let found = known.iter().find(|(known, _)| known == name);
-    let peer = found.map(|(_, peer)| *peer).or_else(|| name.parse().ok());
+    let member = || driver.peer().membership()?.members().find(name);
+    let peer = found.map(|(_, peer)| *peer).or_else(member);
+    let peer = peer.or_else(|| name.parse().ok());
     peer.ok_or_else(|| {
         let names = Vec::from_iter(known.into_iter().map(|(name, _)| name)).join(", ");
         let message = format!("cannot exclude {name:?}: name a peer id, or one of {names}");

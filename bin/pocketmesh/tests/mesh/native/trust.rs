@@ -112,6 +112,27 @@ fn trusted_results_are_reported_as_unchecked_until_one_is_wrong() {
 }
 
 #[test]
+fn a_task_beyond_a_loan_fails_only_if_no_other_device_may_take_it() {
+    let (ana, ben) = lab();
+    ben.ok("lend ana --disk 1MiB --yes", &[]);
+    ana.ok("trust ben", &[]);
+    ana.ok("native allow self --yes", &[]);
+    poll(LIMIT, "the loan is in force", || {
+        ana.json("native list")["lent_slots"].as_u64() > Some(0)
+    });
+    let script = "head -c 3000000 /dev/zero >$TMPDIR/a; sleep 0.3; wc -c <$TMPDIR/a";
+    let all = ana.ok("run --native --range 0..8 -- sh -c {}", &[script]);
+    assert_eq!(all, "3000000\n".repeat(8));
+    let said = ana.fails("run --native --exclude self -- sh -c {}", &[script]);
+    assert_contains(&said, "exit code 122");
+    assert_contains(&said, "1 MiB of disk");
+
+    // The owner's name is enough.
+    let report = ana.json("run --native --range 0..8 --exclude ben -- true");
+    assert_eq!(report["unchecked"], json!([]));
+}
+
+#[test]
 fn a_native_task_needs_trust_a_loan_and_a_device_that_fits() {
     let (ana, mut ben) = lab();
     assert_contains(&ben.fails("lend ana", &[]), "weaker than the sandbox");

@@ -8,6 +8,7 @@ use pocketmesh_types::{
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::num::NonZeroU32;
 
 /// A program that breaks a rule is refused with a [`Refusal`](crate::Refusal).
 pub const CHECK_PROGRAMS: Endpoint<Json<JobPrograms>, CheckedPrograms> = Endpoint::post(
@@ -136,6 +137,10 @@ pub struct SubmitJob {
     /// default it may take any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u64>,
+    /// The job ends when so many tasks have failed, with the results that are final. By default
+    /// all tasks run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_failures: Option<NonZeroU32>,
 }
 
 impl SubmitJob {

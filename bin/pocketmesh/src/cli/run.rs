@@ -9,6 +9,7 @@ use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::limits::REPLICAS_MAX;
 use pocketmesh_types::{Auditors, Credits, Hash, Policy, Target};
+use std::num::NonZeroU32;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -152,6 +153,12 @@ pub struct Run {
     /// After that it ends with the results it has, and says what kept it from finishing.
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub deadline: Option<Duration>,
+    /// End the job when N tasks have failed [default: run all]
+    ///
+    /// It keeps the results it has, and stops the tasks that still run. A stranger's failure counts
+    /// once it is checked, and a native task's after its last retry.
+    #[arg(long, value_name = "N")]
+    pub max_failures: Option<NonZeroU32>,
     #[command(flatten)]
     pub task: Task,
     #[command(flatten)]

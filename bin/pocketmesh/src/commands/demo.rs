@@ -204,6 +204,7 @@ async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Erro
         step: None,
         require: Default::default(),
         deadline_ms: None,
+        max_failures: None,
     };
     Ok(client.call(SUBMIT_JOB, &job).await?)
 }

@@ -214,6 +214,7 @@ impl Plan {
             step: None,
             require: Default::default(),
             deadline_ms: None,
+            max_failures: None,
         }
     }
 }

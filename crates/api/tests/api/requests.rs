@@ -209,6 +209,7 @@ fn job(input: Input) -> SubmitJob {
         answer_risk: None,
         step: None,
         deadline_ms: Some(7_200_000),
+        max_failures: None,
         require: Default::default(),
     }
 }

@@ -175,6 +175,7 @@ fn describe_end(end: End) -> String {
         }
         End::Complete => "all tasks have ended".into(),
         End::Partial => "the job ends, and some tasks have no result".into(),
+        End::FailedTooOften => "too many tasks have failed: the job ends".into(),
         End::Stopped => "the job is stopped".into(),
     }
 }

@@ -94,7 +94,11 @@ async fn assemble_run(
     let mut programs = request.programs();
     let is_native = request.native.is_some();
     let asked = (request.retries, &request.exclude[..]);
-    let placement = native::place(server, Placement::default(), asked, is_native).await?;
+    let placement = Placement {
+        max_failures: request.max_failures,
+        ..Placement::default()
+    };
+    let placement = native::place(server, placement, asked, is_native).await?;
     let options = audience::of_new(server, &request, &placement).await?;
     let limits = limits_of_new(server, &request);
     let files = InputFiles::new(&server.store, request.files).await?;

@@ -422,6 +422,11 @@ fn partial(view: JobView<'_>) -> String {
             why.unwrap_or_default()
         );
     }
+    let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);
+    let failed = text::count(failed, "task");
+    if view.phase() == Phase::Over(End::FailedTooOften) {
+        return format!("{failed} failed, so --max-failures has ended the job with {left} left");
+    }
     if view.phase() == Phase::Over(End::Complete) && left > 0 {
         let lost = text::count(left.into(), "result");
         return format!(
@@ -435,8 +440,7 @@ fn partial(view: JobView<'_>) -> String {
             view.id().short()
         );
     }
-    let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);
-    format!("{} failed", text::count(failed, "task"))
+    format!("{failed} failed")
 }
 
 fn reducing(jobs: &Jobs, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {

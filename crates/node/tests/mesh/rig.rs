@@ -59,6 +59,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         answer_risk: None,
         step: None,
         deadline_ms: None,
+        max_failures: None,
         require: Default::default(),
     }
 }

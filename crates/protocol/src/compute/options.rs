@@ -2,6 +2,7 @@
 //! submitted and stored with the job. Workers do not learn of it.
 
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use core::num::NonZeroU32;
 use pocketmesh_types::{
     BlobId, Output, PeerId, Policy, Prefix, UnixTime, bytes, factors::Requirements,
 };
@@ -29,14 +30,17 @@ pub struct JobOptions {
     pub paused: bool,
 }
 
-/// Where the tasks of a native job may run, and how often. specs/protocol/native.md §6.
+/// Where the tasks of a job may run, and what follows their failures. specs/protocol/native.md §6.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Placement {
-    /// How often a task that has failed runs again.
+    /// How often a native task that has failed runs again.
     pub retries: u16,
-    /// The devices that get none of its tasks.
+    /// The devices that get none of its native tasks.
     pub excluded: BTreeSet<PeerId>,
+    /// The job ends when so many of its final results are failures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_failures: Option<NonZeroU32>,
 }
 
 impl Placement {

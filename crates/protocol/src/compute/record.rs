@@ -273,6 +273,8 @@ pub enum End {
     Stopped,
     /// Its deadline passed. Some tasks are not done.
     Expired,
+    /// As many tasks have failed as its owner has allowed. The others may not be done.
+    FailedTooOften,
 }
 
 /// Why a reduction failed.

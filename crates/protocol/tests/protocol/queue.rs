@@ -171,6 +171,27 @@ fn a_failure_is_repeated_as_often_as_its_owner_has_asked_and_elsewhere_first() {
 }
 
 #[test]
+fn a_job_ends_at_its_limit_on_failures_which_a_restart_keeps() {
+    for restarts in [false, true] {
+        let (mut world, owner, lenders) = lab(1);
+        spoil(&mut world, lenders[0], 1);
+        world.set_speed(&lenders, seconds(30));
+        let placement = Placement {
+            max_failures: 5.try_into().ok(),
+            ..Placement::default()
+        };
+        let id = submit_placed(&mut world, owner, &long(60, |_| {}), placement);
+        world.run_for(seconds(45));
+        if restarts {
+            world.restart(owner, seconds(1));
+        }
+        assert_eq!(world.finish(owner, id, seconds(600)), End::FailedTooOften);
+        // The lender has two cores.
+        assert!((5..=8).contains(&world.runs_at(lenders[0])));
+    }
+}
+
+#[test]
 fn a_task_that_one_device_cannot_run_goes_to_another() {
     for broken in [0, 1] {
         let (mut world, owner, lenders) = lab(2);
@@ -199,7 +220,7 @@ fn an_excluded_device_gets_no_task_even_after_a_restart() {
     let (mut world, owner, lenders) = lab(2);
     let placement = Placement {
         excluded: [lenders[0]].into(),
-        retries: 0,
+        ..Placement::default()
     };
     let id = submit_placed(&mut world, owner, &long(6, |_| {}), placement);
     world.run_for(seconds(100));

@@ -32,6 +32,7 @@ class Options(TypedDict, total=False):
     budget: str
     """The most that the job may cost: atto-credits, in decimal digits."""
     deadline_ms: int
+    max_failures: int
     """After this time, the job ends with the results that are final."""
     mesh: bool
     """Whether other peers run all tasks, even if this device could do so within a minute."""

@@ -23,6 +23,7 @@ use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
 use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -65,6 +66,7 @@ pub struct Plan {
     trusted: TrustedWorkers,
     require: Requirements,
     deadline: Option<Duration>,
+    max_failures: Option<NonZeroU32>,
 }
 
 #[derive(Debug)]
@@ -159,6 +161,7 @@ impl Plan {
             trusted: args.trusted,
             require: args.require.unwrap_or_default(),
             deadline: args.deadline,
+            max_failures: args.max_failures,
         })
     }
 
@@ -317,6 +320,7 @@ impl Plan {
             check_trusted: self.trusted.check_trusted,
             require: self.require,
             deadline_ms: self.deadline.map(millis),
+            max_failures: self.max_failures,
         }
     }
 

@@ -69,6 +69,18 @@ fn each_attempt_is_kept_and_continues_from_the_checkpoint() {
 }
 
 #[test]
+fn a_broken_job_ends_at_its_limit_on_failures_and_shows_the_error() {
+    let device = Device::allowed();
+    let line = "run --native --range 0..1000 --max-failures 3 -- sh -c {}";
+    let ended = device.run(line, &["echo no such sample >&2; sleep 0.2; exit 1"]);
+    assert_eq!(ended.code, 3);
+    assert_contains(&ended.stderr, "--max-failures has ended the job");
+    assert_contains(&ended.stderr, "no such sample");
+    let done = device.json("job list")[0]["done"].as_u64();
+    assert!(done.is_some_and(|done| (3..500).contains(&done)));
+}
+
+#[test]
 fn a_checkpoint_that_cannot_be_saved_is_reported_while_its_task_runs() {
     let device = Device::allowed();
     let line = "run --native --id-only --checkpoint -- sh -c {}";

@@ -141,7 +141,7 @@ impl Decisions {
                 job.on_draw_stored(context, window, is_own);
             }),
             Decision::Window(id, number, window) => table.change(context, id, |job, context| {
-                job.finals().on_window_stored(context, number, &window);
+                job.on_window_stored(context, number, &window);
             }),
             Decision::Course(command) => context.reply(command, Reply::Steered),
             Decision::End(id, end, at) => {

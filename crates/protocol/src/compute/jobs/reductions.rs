@@ -311,6 +311,6 @@ fn check_outputs(
         End::Complete if lacks_results => Err(ReduceError::ResultsLost(from.id())),
         End::Partial if lacks_results && is_level => Err(ReduceError::BudgetSpent(from.id())),
         _ if failed > 0 && !is_level && !merges_partial => Err(ReduceError::TasksFailed(failed)),
-        End::Complete | End::Partial | End::Expired => Ok(()),
+        End::Complete | End::Partial | End::Expired | End::FailedTooOften => Ok(()),
     })
 }

@@ -49,7 +49,7 @@ use crate::{
         standing::Awards,
         status::{Counts, Summary},
         turns::Turns,
-        verification::windows::WindowId,
+        verification::windows::{Window, WindowId},
     },
     context::Context,
     record::RecordId,
@@ -347,6 +347,7 @@ impl Job {
         }
         context.timers.set(Timer::OfferAgain(self.id), context.now);
         self.watch(context);
+        self.heed_failures(context);
     }
 
     /// Ends the job at once, with the results that are final.
@@ -364,6 +365,13 @@ impl Job {
         let wait = JobView::of(self).wait(context);
         self.life.on_deadline(wait.map(|wait| wait.reason));
         self.wind_up(context, End::Expired);
+    }
+
+    /// Is due whenever results have become final.
+    fn heed_failures(&mut self, context: &mut Context) {
+        if self.steering().has_failed_too_often() {
+            self.wind_up(context, End::FailedTooOften);
+        }
     }
 
     fn wind_up(&mut self, context: &mut Context, end: End) {
@@ -421,6 +429,13 @@ impl Job {
     pub fn on_finals_stored(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
         self.finals().on_stored(context, tasks);
         self.steps(context, tasks);
+        self.heed_failures(context);
+    }
+
+    /// The results of a window are final now.
+    pub fn on_window_stored(&mut self, context: &mut Context, id: WindowId, window: &Window) {
+        self.finals().on_window_stored(context, id, window);
+        self.heed_failures(context);
     }
 
     /// The end is on disk.
@@ -433,7 +448,7 @@ impl Job {
         context.notify(Event::JobClosed { job: self.id, end });
         // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
         self.pay_all(context);
-        if matches!(end, End::Stopped | End::Expired) {
+        if matches!(end, End::Stopped | End::Expired | End::FailedTooOften) {
             context.settlement.on_stopped(self.id);
             self.tally.clear();
             for lease in self.roster.live_ids() {

@@ -36,22 +36,65 @@ pub async fn find(store: &dyn Store, path: &str, at: Option<UnixTime>) -> Result
     if (is_absent || is_version)
         && let Some(found) = former(store, path, at).await?
     {
+        let mut problems = Vec::new();
+        if is_absent {
+            problems.extend(unread_version(store, path, &found, at).await?);
+        }
         return Ok(Latest {
             found,
             is_former: is_absent,
-            problems: Vec::new(),
+            problems,
         });
     }
     let mut found = present?;
     let mut problems = Vec::new();
-    if let Some(folder) = found.folder.clone().filter(|_| at.is_none()) {
-        problems = take_snapshots(store, &folder, &mut found.files).await?;
+    if let Some(folder) = &found.folder {
+        problems = take_snapshots(store, folder, at, &mut found.files).await?;
     }
     Ok(Latest {
         found,
         is_former: false,
         problems,
     })
+}
+
+/// The snapshots that count now, or at an earlier time. The oldest comes first.
+async fn snapshots_until(store: &dyn Store, at: Option<UnixTime>) -> Result<Vec<Snapshot>> {
+    let mut all = match at {
+        Some(_) => store.readable_snapshots().await?,
+        None => store.snapshots().await?,
+    };
+    all.retain(|snapshot| at.is_none_or(|at| snapshot.time <= at));
+    all.sort_by_key(|snapshot| snapshot.order);
+    Ok(all)
+}
+
+/// A problem if the last snapshot lacks a path only because its run could not read it. Then the
+/// owner has not deleted it, and the `former` version may be out of date.
+async fn unread_version(
+    store: &dyn Store,
+    path: &str,
+    former: &Found,
+    at: Option<UnixTime>,
+) -> Result<Option<String>> {
+    let path = paths::typed(path);
+    let all = snapshots_until(store, at).await?;
+    let last = all.iter().rfind(|snapshot| covers(snapshot, path));
+    let is_later = |last: &Snapshot| former.files.iter().any(|it| it.stored > Some(last.time));
+    let Some(last) = last.filter(|last| last.unread > 0 && !is_later(last)) else {
+        return Ok(None);
+    };
+    let rows = match listing::find(store, path, false, View::of(last)).await {
+        Err(Error::Usage(_)) => return Ok(None),
+        found => found?.files,
+    };
+    let why = rows.into_iter().next().and_then(|row| row.problem);
+    Ok(why.map(|why| {
+        format!(
+            "the last version of {path}, which the backup could not read ({why}); --snapshot \
+             names an earlier one"
+        )
+    }))
 }
 
 /// The last version of a file in any backup, or a folder as the last snapshot with it has it.
@@ -86,10 +129,10 @@ async fn former(store: &dyn Store, path: &str, at: Option<UnixTime>) -> Result<O
 async fn take_snapshots(
     store: &dyn Store,
     folder: &str,
+    at: Option<UnixTime>,
     files: &mut Vec<StoredFile>,
 ) -> Result<Vec<String>> {
-    let mut all = store.snapshots().await?;
-    all.sort_by_key(|it| it.order);
+    let all = snapshots_until(store, at).await?;
     let lasts = BTreeMap::from_iter(all.iter().map(|it| (&*it.path, it)));
     let lasts = Vec::from_iter(lasts.into_values());
     let mut problems = Vec::new();

@@ -18,6 +18,8 @@ pub trait Store: Sync {
     async fn remove(&self, paths: Vec<String>) -> Reply<()>;
     async fn transfers(&self) -> Reply<StorageTransfers>;
     async fn snapshots(&self) -> Reply<Vec<Snapshot>>;
+    /// The same with the pruned ones that can still be read.
+    async fn readable_snapshots(&self) -> Reply<Vec<Snapshot>>;
     async fn baseline(&self, source: SnapshotSource) -> Reply<Baseline>;
     async fn record(&self, lines: Chunks) -> Reply<Snapshot>;
 }
@@ -50,6 +52,10 @@ impl Store for Client {
 
     async fn snapshots(&self) -> Reply<Vec<Snapshot>> {
         self.call(snapshot::LIST_SNAPSHOTS, ()).await
+    }
+
+    async fn readable_snapshots(&self) -> Reply<Vec<Snapshot>> {
+        self.call(snapshot::LIST_READABLE_SNAPSHOTS, ()).await
     }
 
     async fn baseline(&self, source: SnapshotSource) -> Reply<Baseline> {

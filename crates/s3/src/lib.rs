@@ -20,7 +20,7 @@ mod operations;
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use pocketmesh_io::Listener;
-use pocketmesh_storage::{Error, Index, Storage};
+use pocketmesh_storage::{Error, Gap, Index, Storage};
 use pocketmesh_types::UnixTime;
 use s3s::{
     S3Error, S3ErrorCode, S3Result,
@@ -137,6 +137,14 @@ impl From<Error> for Failure {
             _ => S3ErrorCode::ServiceUnavailable,
         };
         Self(S3Error::with_message(code, error.to_string()))
+    }
+}
+
+/// S3 has this code for an object that exists and cannot be read. Clients do not try again.
+impl From<Gap> for Failure {
+    fn from(gap: Gap) -> Self {
+        let code = S3ErrorCode::InvalidObjectState;
+        Self(S3Error::with_message(code, gap.to_string()))
     }
 }
 

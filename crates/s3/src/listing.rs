@@ -5,7 +5,7 @@ use crate::{
     objects::{KEYS_MAX, etag},
     path_of, timestamp,
 };
-use pocketmesh_storage::{Entry, Index, Listed, Locker, Query, Upload};
+use pocketmesh_storage::{Entry, Index, Listed, Locker, Query, Upload, View};
 use s3s::{S3Request, dto, s3_error};
 use std::sync::Arc;
 
@@ -110,12 +110,13 @@ fn page(
     let delimiter = input.delimiter.as_deref().filter(|it| !it.is_empty());
     let [within, after] = [prefix, marker].map(|name| format!("{folder}{name}"));
     let limit = limit(input.max_keys)?;
-    let mut rows = index.list(Query {
+    let query = Query {
         prefix: &within,
         after: &after,
         delimiter,
         at: None,
-    });
+    };
+    let mut rows = index.list(query);
     let mut objects = Vec::new();
     let mut prefixes = Vec::new();
     let mut last = None;
@@ -134,6 +135,11 @@ fn page(
         }
     }
     let last = last.filter(|_| rows.next().is_some());
+    // A client that syncs would take the missing files for deleted.
+    let end = last.as_ref().map(|name| format!("{folder}{name}"));
+    if let Some(gap) = View::new(index, &within, None).gap_in(query, end.as_deref()) {
+        return Err(gap.into());
+    }
     let output = dto::ListObjectsOutput {
         contents: Some(objects),
         common_prefixes: Some(prefixes),

@@ -9,7 +9,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::{HeaderMap, Uri, body::Frame, header::HeaderName};
-use pocketmesh_storage::{Change, Entry, File, Index, Locker};
+use pocketmesh_storage::{Change, Entry, File, Index, Locker, View};
 use s3s::{
     Body, S3Error, S3Request, S3Response,
     dto::{self, ETag},
@@ -34,7 +34,13 @@ fn check_version(version: Option<&str>) -> Result<()> {
 
 fn find(index: &Index, path: &str, headers: &HeaderMap, purpose: Use) -> Result<File> {
     check_bucket(index, path)?;
-    let file = index.get(path, None).ok_or(s3_error!(NoSuchKey))?;
+    let view = View::new(index, path, None);
+    let Some(file) = view.get(path) else {
+        return Err(match view.gap_at(path) {
+            Some(gap) => gap.into(),
+            None => s3_error!(NoSuchKey).into(),
+        });
+    };
     conditions::check(headers, purpose, Some(&file))?;
     Ok(file)
 }

@@ -4,9 +4,11 @@ import io
 import json
 import os
 import shutil
+import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -188,6 +190,61 @@ def test_a_backup_is_a_bucket(mesh, tree):
     assert set(dates()) == {"copy"}
     copy = client.get_object(Bucket="tree", Key="copy")["Body"].read()
     assert copy == (tree / "large").read_bytes()
+
+
+def test_a_file_that_a_backup_could_not_read_is_not_taken_for_deleted(mesh, tmp_path):
+    owner = mesh.owner(keepers=3)
+    s3 = owner.boto3()
+    home = tmp_path / "home"
+    (home / "app").mkdir(parents=True)
+    (home / "letter").write_text("text")
+    # SQLite cannot join this log with its database.
+    (home / "app/db").write_bytes(b"SQLite format 3\0" * 64)
+    (home / "app/db-wal").write_text("rows")
+    owner.cli("storage", "backup", home, code=3)
+    for request in (
+        partial(s3.get_object, Key="app/db"),
+        partial(s3.copy_object, Key="copy", CopySource="home/app/db"),
+        partial(s3.list_objects_v2, Prefix="app/", Delimiter="/"),
+        s3.list_objects_v2,
+    ):
+        with refused("InvalidObjectState"):
+            request(Bucket="home")
+    with refused("NoSuchKey"):
+        s3.get_object(Bucket="home", Key="app/other")
+    assert s3.list_objects_v2(Bucket="home", Delimiter="/")["KeyCount"] == 2
+    assert s3.get_object(Bucket="home", Key="letter")["Body"].read() == b"text"
+    owner.cli("storage", "backup", home, "--exclude", "db*")
+    assert s3.list_objects_v2(Bucket="home")["KeyCount"] == 2
+
+
+def send_without_snapshot(owner, top, path, data):
+    """Sends a file as a run does that then breaks off."""
+    line = json.dumps({"path": f"/{path}", "len": len(data), "backup": top})
+    elsewhere = owner.home / "api.path"
+    place = elsewhere.read_text().strip() if elsewhere.exists() else str(owner.home / "api.sock")
+    with socket.socket(socket.AF_UNIX) as control:
+        control.connect(place)
+        connection = HTTPConnection("localhost")
+        connection.sock = control
+        connection.request("POST", "/v1/storage/files", f"{line}\n".encode() + data)
+        assert connection.getresponse().status == 200
+
+
+def test_a_first_backup_is_listed_only_when_it_has_finished(mesh, tmp_path):
+    owner = mesh.owner(keepers=3)
+    s3 = owner.boto3()
+    home = tmp_path / "home"
+    home.mkdir()
+    (home / "sent").write_text("text")
+    (home / "unsent").write_text("text")
+    send_without_snapshot(owner, "home/", "home/sent", b"text")
+    for request in (s3.list_objects_v2, partial(s3.get_object, Key="unsent")):
+        with refused("InvalidObjectState"):
+            request(Bucket="home")
+    assert s3.get_object(Bucket="home", Key="sent")["Body"].read() == b"text"
+    owner.cli("storage", "backup", home)
+    assert s3.list_objects_v2(Bucket="home")["KeyCount"] == 2
 
 
 def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_path):

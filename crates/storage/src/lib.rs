@@ -49,7 +49,7 @@ pub use locker::{
     snapshots,
     uploads::{Layout, PART_BYTES, Upload, ZERO_PART_ETAG},
     usage::{Amount, Usage},
-    view::View,
+    view::{Gap, View},
     waiting::until_safe,
 };
 pub use service::{Access, Storage, saved_words};

@@ -3,8 +3,11 @@
 //! A path may be stored, wait for a snapshot, and be in snapshots. Of a backup, only the last
 //! snapshot shows. It needs no second copy in the index, so bytes go with their last snapshot.
 
+mod gaps;
 mod last;
 mod paths;
+
+pub use gaps::Gap;
 
 use super::{
     index::{File, HIDDEN, Index, Listed, Query, SOURCE},

@@ -50,6 +50,10 @@ impl Store for Direct<'_> {
         Ok(snapshots::list(self.locker.clone(), ()).await?)
     }
 
+    async fn readable_snapshots(&self) -> Reply<Vec<Snapshot>> {
+        Ok(snapshots::list_readable(self.locker.clone(), ()).await?)
+    }
+
     async fn baseline(&self, source: SnapshotSource) -> Reply<Baseline> {
         Ok(snapshots::baseline(self.locker.clone(), source).await?)
     }

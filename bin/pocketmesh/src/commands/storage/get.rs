@@ -119,6 +119,9 @@ async fn get_one(context: &Context, args: &Get) -> Outcome {
         if let Some(log) = log {
             return Err(sync::partial(log));
         }
+        if let Some(problem) = state.problems.first() {
+            return Err(sync::partial(format!("the storage lacks {problem}")));
+        }
         return pinned(context, found, print(context, found, args.how)).await;
     }
     let target = target(args, found.folder.is_some())?;

@@ -337,6 +337,18 @@ fn an_unread_file_is_traced_to_its_last_snapshot(scene: &Scene) {
         3,
         &format!("with u/db is {whole}"),
     );
+    scene.fails(OWNER, "storage get u/db old", 3, "could not read");
+    assert_eq!(fs::read(scene.path("old")).expect("read"), b"empty");
+    scene.fails(OWNER, "storage get u/db -", 3, "could not read");
+
+    let then = format!("--at {:.3}", jiff::Timestamp::now());
+    scene.write("u/db", b"mended");
+    back_up(scene, "u --keep last=1");
+    scene.assert_has(OWNER, "u");
+    for path in ["u u3", "u/db -"] {
+        let line = format!("storage get {path} {then}");
+        scene.fails(OWNER, &line, 3, "could not read");
+    }
 }
 
 fn bytes_that_are_sent_again_mend_older_snapshots(scene: &Scene) {

@@ -66,6 +66,9 @@ fn an_unfinished_run_is_no_state_of_its_folder(scene: &Scene) {
     scene.write("b/two", b"first");
     send_without_snapshot(scene, "b/", "b/one");
     scene.fails(OWNER, "storage get b part", 3, "has not finished");
+    let now = format!("--at {:.3}", jiff::Timestamp::now());
+    let past = format!("storage get b past {now}");
+    scene.fails(OWNER, &past, 3, "has not finished");
     let job = "run builtin:wordcount -i storage:b";
     scene.fails(OWNER, job, 1, "has not finished");
     back_up(scene, "b");

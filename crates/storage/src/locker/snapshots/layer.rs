@@ -92,6 +92,14 @@ impl<'a> Layer<'a> {
         at.ok().map(|at| items[at].clone())
     }
 
+    /// Its rows from `start` on.
+    pub fn items_from(&self, decoder: &Decoder<'_>, start: &str) -> impl Iterator<Item = Item> {
+        let first = self.ids.partition_point(|&id| decoder.end(id) < start);
+        let pages = self.ids[first..].iter();
+        let items = pages.flat_map(|&id| decoder.items(id).to_vec());
+        items.skip_while(move |item| *item.row.path < *start)
+    }
+
     /// Whether it has anything in a folder.
     pub fn has_inside(&self, decoder: &Decoder<'_>, folder: &str) -> bool {
         let start = format!("{folder}\0");

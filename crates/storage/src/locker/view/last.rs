@@ -45,7 +45,7 @@ impl<'a> View<'a> {
     }
 
     /// The last of these. One that has left a folder out does not replace that folder's own backup.
-    fn last_layer(&self, path: &str) -> Option<&Layer<'a>> {
+    pub(super) fn last_layer(&self, path: &str) -> Option<&Layer<'a>> {
         self.covering(path).reduce(|last, earlier| {
             let top = &earlier.record.source.path;
             let is_left_out = top.len() > last.record.source.path.len()

@@ -78,7 +78,7 @@ pub async fn fetch_inputs(
     for value in values {
         let Some(whole) = input(value) else { continue };
         let client = context.client();
-        let mut found = listing::find(&client, whole, true, View::default()).await;
+        let mut found = listing::find(&client, whole, false, View::default()).await;
         let (path, under) = whole.split_at(
             whole
                 .rfind(':')
@@ -86,7 +86,7 @@ pub async fn fetch_inputs(
                 .unwrap_or(whole.len()),
         );
         if !under.is_empty() {
-            found = listing::find(&client, path, true, View::default()).await;
+            found = listing::find(&client, path, false, View::default()).await;
         }
         // A deleted file is no input, although `get` would find it by its name.
         found?;

@@ -12,6 +12,16 @@ const DEFAULT_ACL: &str = "system.posix_acl_default";
 /// Each machine gives its files their labels.
 const LABEL: &[u8] = b"security.selinux";
 
+/// How the names of attributes begin that a system sets for itself. They hold no data of the owner.
+const SYSTEM_LABELS: [&str; 6] = [
+    "security.",
+    "btrfs.",
+    "com.apple.lastuseddate",
+    "com.apple.macl",
+    "com.apple.provenance",
+    "com.apple.quarantine",
+];
+
 /// By name, with values in hexadecimal.
 pub type Extended = BTreeMap<String, String>;
 
@@ -46,7 +56,15 @@ pub fn read(place: &Path) -> (Extended, bool) {
 
 /// Returns whether the file has it now.
 pub fn write(place: &Path, name: &str, value: &str) -> bool {
-    hex::decode(value).is_ok_and(|it| lsetxattr(place, name, &it, XattrFlags::empty()).is_ok())
+    let is_set = hex::decode(value)
+        .is_ok_and(|bytes| lsetxattr(place, name, &bytes, XattrFlags::empty()).is_ok());
+    // A read-only file that was there refuses even the value that it has.
+    is_set || read(place).0.get(name).is_some_and(|has| has == value)
+}
+
+/// Whether an attribute has a meaning only for the system that has set it.
+pub fn is_label(name: &str) -> bool {
+    SYSTEM_LABELS.iter().any(|start| name.starts_with(start))
 }
 
 /// Removes the ACLs that a file has got from its folder, or since the backup.

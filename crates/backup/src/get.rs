@@ -6,6 +6,7 @@
 
 mod journal;
 mod names;
+mod owners;
 mod part;
 mod stamp;
 mod target;
@@ -21,7 +22,7 @@ use names::in_the_way;
 use part::Part;
 use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::blocking;
-use stamp::{Loss, Stamper};
+use stamp::{Difference, Stamper};
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, HashMap, HashSet},
@@ -67,7 +68,7 @@ impl<'a> Fetcher<'a> {
             found,
             target: Target::new(found, target, force),
             force,
-            stamper: Stamper::default(),
+            stamper: Stamper::new(&found.files),
             done: Cell::new(0),
             report: RefCell::default(),
             failed: RefCell::default(),
@@ -80,7 +81,7 @@ impl<'a> Fetcher<'a> {
         self.done.get()
     }
 
-    /// The report names each file that is missing from the target afterwards.
+    /// The report names each file that is missing from the target afterwards, or not as it was.
     pub async fn run(&self) -> Result<Report> {
         let had_files = self.target.has_files();
         let mut folders = Vec::new();
@@ -114,7 +115,7 @@ impl<'a> Fetcher<'a> {
             self.report_others();
         }
         let mut report = self.report.take();
-        report.notes = self.stamper.notes();
+        self.stamper.report(&mut report);
         Ok(report)
     }
 
@@ -198,7 +199,7 @@ impl<'a> Fetcher<'a> {
             }
             Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
         };
-        linked.inspect_err(|_| self.stamper.note(Loss::HardLink, file))?;
+        linked.inspect_err(|_| self.stamper.note(Difference::HardLink, file))?;
         self.done.update(|done| done + file.len);
         let mut report = self.report.borrow_mut();
         report.files += u64::from(!is_linked);

@@ -245,7 +245,8 @@ async fn write(
     let report = sync::showing(client, &activity, describe, fetcher.run()).await;
     let report = report.map_err(|it| Error::from(it).advise("the same command then continues"))?;
     let is_only_file = found.folder.is_none() && found.view.snapshot.is_none();
-    match report.problems.first().filter(|_| is_only_file) {
+    let has_failed = is_only_file && report.files + report.unchanged == 0;
+    match report.problems.first().filter(|_| has_failed) {
         Some(problem) => Err(Error::failed(problem)),
         None => Ok(report),
     }

@@ -104,6 +104,10 @@ pub async fn fetch_inputs(
         found
             .files
             .retain(|file| file.problem.is_some() || paths::Kind::of(file) == paths::Kind::File);
+        // A job reads only their bytes.
+        for file in &mut found.files {
+            file.attributes = None;
+        }
         let (dir, place) = stage(path)?;
         let tally = interruptible(
             get::fetch(context, &found, &place, Retrieval::default()),

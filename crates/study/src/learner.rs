@@ -8,7 +8,7 @@ use crate::{
     regression::Fit,
     report,
     statistics::Layout,
-    sum::{self, Average, Mechanism, Sum, Total},
+    sum::{self, Average, Mechanism, Sum, Total, Z_95},
     table::Table,
     terms::{Aggregate, Terms, Work},
 };
@@ -90,6 +90,9 @@ pub struct Learner {
     pub(crate) fit: Option<Fit>,
     #[serde(default)]
     cells: Average,
+    /// The count of the units for which a program has failed, in all rounds with a sum.
+    #[serde(default)]
+    failures: Average,
 }
 
 impl Learner {
@@ -113,6 +116,7 @@ impl Learner {
             is_basic: false,
             fit: None,
             cells: Average::default(),
+            failures: Average::default(),
         }
     }
 
@@ -198,9 +202,13 @@ impl Learner {
             }
             _ => {
                 require_whole(terms, &sum, holders)?;
+                // Noise may hide the same failures in each round, but not in the mean of many.
+                self.failures.add(&failures(terms, &total));
+                require_no_failures(&self.failures.mean())?;
                 mean(&total)
             }
         };
+        let failed = failures(terms, &total);
         if let Work::Program(program) = &terms.work {
             total.values.truncate(program.length);
             update.truncate(program.length);
@@ -232,7 +240,7 @@ impl Learner {
             self.step(&update);
             round.score = self.score(terms, test, &update);
         } else {
-            self.report.table = sums_as_figures(&total);
+            self.report.table = sums_as_figures(&total, &failed, terms.clip);
         }
         Ok(round)
     }
@@ -285,15 +293,29 @@ fn require_whole(terms: &Terms, sum: &Sum, holders: usize) -> Result<(), RoundEr
     if !mechanism.is_finished(sum) {
         return Err(RoundError::Unfinished);
     }
-    if let Work::Program(program) = &terms.work {
-        let total = mechanism.total(sum, holders);
-        let failed = total.values[program.length] / terms.clip;
-        // Five standard deviations, so that noise alone fails no round.
-        if failed > 0.5 + 5.0 * total.noise / terms.clip {
-            return Err(RoundError::Program(failed.round() as u64));
-        }
+    require_no_failures(&failures(terms, &mechanism.total(sum, holders)))
+}
+
+/// The noisy count of the units for which a program has failed. Other work has no value here.
+fn failures(terms: &Terms, total: &Total) -> Total {
+    let Work::Program(program) = &terms.work else {
+        return Total::default();
+    };
+    Total {
+        values: vec![total.values[program.length] / terms.clip],
+        noise: total.noise / terms.clip,
+        ..Total::default()
     }
-    Ok(())
+}
+
+fn require_no_failures(failures: &Total) -> Result<(), RoundError> {
+    match failures.values[..] {
+        // Five standard deviations, so that noise alone fails no round.
+        [failed] if failed > 0.5 + 5.0 * failures.noise => {
+            Err(RoundError::Program(failed.round() as u64))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Under the robust rule, one cheat must not fail a round. So a holder whose sum lacks rows has
@@ -342,8 +364,12 @@ fn trimmed_mean(mechanism: &Mechanism, all: &[Sum]) -> Vec<f64> {
     (0..mechanism.len).map(middle).collect()
 }
 
-fn sums_as_figures(total: &Total) -> Vec<Figure> {
-    let error = total.error();
+/// Noise hides a few failed units, each of which might have added up to `clip`. So a range is wider
+/// by their noisy count, and covers the noise of that count too. specs/protocol/studies.md §4.
+fn sums_as_figures(total: &Total, failures: &Total, clip: f64) -> Vec<Figure> {
+    let failed = failures.values.iter().sum::<f64>().max(0.0);
+    let noise = total.noise.hypot(clip * failures.noise);
+    let error = clip * failed + Z_95 * noise + total.rounding;
     let figure = |(at, &value): (usize, &f64)| Figure {
         statistic: "sum".into(),
         of: format!("number {at}"),

@@ -3,4 +3,5 @@
 mod methods;
 mod precision;
 mod privacy;
+mod programs;
 mod sample;

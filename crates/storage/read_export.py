@@ -6,8 +6,10 @@
     python read_export.py EXPORT TARGET                 # restores all files as they were last
 
 It asks for the twelve words. TARGET must be new or empty. If a file cannot be restored, this names
-it, restores the others, and exits with 1. It holds the index and one pack in memory, and restores
-no owners, hard links or extended attributes.
+it, restores the others, and exits with 1. Without --snapshot, a backed-up folder is its last
+snapshot. If the storage has later or further files there, this restores and names these, and exits
+with 1 too. It holds the index and one pack in memory, and restores no owners, hard links or
+extended attributes.
 specs/protocol/storage.md §1-2 and specs/protocol/backups.md have the formats.
 """
 
@@ -21,6 +23,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +48,7 @@ SKIPPABLE_HEADER_BYTES = 8
 HIDDEN = "\0"
 SNAPSHOT = "\0s"
 PAGE = "\0t"
+HELD = "\0h"
 GONE = "\0g"
 STAGED = "\0w"
 LOG_SUFFIXES = ("-wal", "-journal", "-shm")
@@ -213,36 +217,128 @@ def rows(page: Any) -> Iterator[Any]:
         yield row
 
 
-def present(export: Export) -> dict[str, Any]:
-    """Returns the stored files, and over them the last snapshot of each backup."""
-    found = {
-        path: (export.times[path], entry)
-        for path, entry in export.entries.items()
-        if not path.startswith(HIDDEN)
-    }
+class Backup:
+    """A snapshot of a folder that only its snapshots have."""
 
-    def add(path: str, time: int, entry: Any) -> None:
-        removed = int(export.entries.get(GONE + path, {"etag": 0})["etag"])
-        if max(found.get(path, (0, None))[0], removed) >= time:
-            return
-        found[path] = time, entry
-        # An earlier log would corrupt a database.
-        for log in (path + suffix for suffix in LOG_SUFFIXES):
-            if log in found and found[log][0] < time:
-                del found[log]
+    def __init__(self, export: Export, name: str, record: Any) -> None:
+        self.export = export
+        self.name = name
+        self.top: str = record["source"]["path"]
+        self.device = record["source"]["device"]
+        self.order: int = record["order"]
+        self.series: str = record["series"]
+        self.number: int = record["number"]
 
+    @cached_property
+    def rows(self) -> dict[str, Any]:
+        """Leaves out the paths that the owner has removed since."""
+        found = select(self.export, self.name).items()
+        return {path: row for path, row in found if removal(self.export, path) < self.order}
+
+    def covers(self, path: str) -> bool:
+        is_folder = self.top[-1:] in ("", "/")
+        return path == self.top or (is_folder and path.startswith(self.top))
+
+    def knows(self, earlier: "Backup") -> bool:
+        return self.series == earlier.series and self.number > earlier.number
+
+
+def removal(export: Export, path: str) -> int:
+    """Returns when the owner has last removed a path of a backup, or 0."""
+    return int(export.entries.get(GONE + path, {"etag": 0})["etag"])
+
+
+def is_newer(entry: Any, row: Any, stored: int = 0) -> bool:
+    """An object of S3 has only the time at which it was stored."""
+    modified = entry.get("modified") or [stored // 1000, 0]
+    return bool(entry["etag"] != row["etag"] and row.get("modified") and row["modified"] < modified)
+
+
+def missed(source: Backup, backups: list[Backup]) -> dict[str, Any]:
+    """Returns the rows of former devices that are newer than the source's, or unknown to it."""
+    runs = [run for run in backups if run.top == source.top]
+    found: dict[str, Any] = {}
+    for rival in {run.device: run for run in runs if run.device != source.device}.values():
+        later = [run for run in runs if run.order > rival.order]
+        is_held = HELD + rival.name in source.export.entries
+        if not is_held and all(run.knows(rival) for run in later):
+            continue
+        for path, row in rival.rows.items():
+            if row.get("problem"):
+                continue
+            if known := found.get(path, source.rows.get(path)):
+                is_missed = is_newer(row, known)
+            else:
+                # If a later run has seen the file, the owner has deleted it since.
+                is_missed = not any(path in run.rows for run in later)
+            if is_missed:
+                found[path] = row
+    return found
+
+
+def sources_of(backups: list[Backup]) -> list[tuple[Backup, dict[str, Any]]]:
+    """Returns the last snapshot of each folder, the outer ones first, and its later rows."""
+    sources: list[tuple[Backup, dict[str, Any]]] = []
+    for top, last in sorted({backup.top: backup for backup in backups}.items()):
+        outer, later = next((it for it in sources[::-1] if it[0].covers(top)), (None, {}))
+        if outer is None or not any(last.covers(it) and it != top for it in outer.rows):
+            sources.append((last, missed(last, backups)))
+        elif last.order > outer.order:
+            later.update(last.rows)
+    return sources
+
+
+def is_stale_log(path: str, rows: dict[str, Any]) -> bool:
+    """An earlier log would corrupt a database."""
+    databases = (path.removesuffix(suffix) for suffix in LOG_SUFFIXES)
+    return path not in rows and any(database in rows for database in databases)
+
+
+def folder_of(
+    source: Backup, later: dict[str, Any], stored: dict[str, Any]
+) -> tuple[dict[str, Any], list[str]]:
+    """Returns the entries of a backed-up folder, and the files that its snapshot has otherwise."""
+    times = source.export.times
+    found = source.rows | later
+    for path, entry in stored.items():
+        if times[path] > source.order:
+            found[path] = entry
+        elif row := found.get(path):
+            if row.get("problem") or is_newer(entry, row, times[path]):
+                found[path] = entry
+        elif not is_stale_log(path, found):
+            found[path] = entry
+    files = (path for path in found if not path.endswith("/"))
+    apart = [it for it in files if found[it]["etag"] != source.rows.get(it, {}).get("etag")]
+    is_put_anew = found.keys() <= stored.keys() and all(times[it] > source.order for it in apart)
+    return found, [] if is_put_anew else apart
+
+
+def present(export: Export) -> tuple[dict[str, Any], list[str]]:
+    """Returns the stored files and the backed-up folders, and why any of these is a mixture."""
+    stored = {path: it for path, it in export.entries.items() if not path.startswith(HIDDEN)}
     records = snapshots(export).items()
-    backups = {name: it for name, it in records if it.get("view_from") is not None}
-    for name in {it["series"]: name for name, it in backups.items()}.values():
-        for path, row in select(export, name).items():
-            add(path, backups[name]["order"], row)
-    # The files of an unfinished backup do not mix with those of a snapshot.
-    tops = {it["source"]["path"] for it in backups.values()}
+    backups = [Backup(export, name, it) for name, it in records if it.get("view_from") is not None]
+    found: dict[str, Any] = {}
+    problems = []
+    # The inner ones take their files first.
+    for source, later in reversed(sources_of(backups)):
+        inside = {path: stored.pop(path) for path in list(stored) if source.covers(path)}
+        entries, apart = folder_of(source, later, inside)
+        found = entries | found
+        problems += [f"{path!r} is of another time than snapshot {source.name}" for path in apart]
+    found |= stored
+    unfinished = set()
     for hidden in sorted(it for it in export.entries if it.startswith(STAGED)):
         top, rest = hidden.removeprefix(STAGED).split(HIDDEN)
-        if not any((top + rest).startswith(it) for it in tops):
-            add(top + rest, export.times[hidden], export.entries[hidden])
-    return {path: entry for path, (_, entry) in found.items()}
+        path = top + rest
+        is_last = export.times[hidden] > max(export.times.get(path, 0), removal(export, path))
+        # The files of an unfinished backup do not mix with those of a snapshot.
+        if is_last and not any(backup.covers(path) for backup in backups):
+            found[path] = export.entries[hidden]
+            unfinished.add(top)
+    problems += [f"the first backup of {top!r} has not finished" for top in sorted(unfinished)]
+    return found, problems
 
 
 def select(export: Export, snapshot: str) -> dict[str, Any]:
@@ -364,15 +460,18 @@ def main() -> None:
             for name, record in snapshots(export).items():
                 print(f"{name}  {describe(record)}")
             return
-        entries = present(export) if args.snapshot is None else select(export, args.snapshot)
+        if args.snapshot is None:
+            entries, problems = present(export)
+        else:
+            entries, problems = select(export, args.snapshot), []
         target.mkdir(parents=True, exist_ok=True)
         if any(target.iterdir()):
             raise ValueError(f"{target} is not empty")
     except (OSError, ValueError, cbor2.CBORDecodeError) as error:
         sys.exit(f"failed to restore: {error}")
-    if args.snapshot is None and any(path.startswith(SNAPSHOT) for path in export.entries):
-        print("note: only a snapshot gives a folder as it was: see --snapshots", file=sys.stderr)
-    sys.exit(1 if restore(export, entries, target) else 0)
+    for problem in problems:
+        print(problem, file=sys.stderr)
+    sys.exit(1 if restore(export, entries, target) or problems else 0)
 
 
 if __name__ == "__main__":

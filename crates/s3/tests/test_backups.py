@@ -168,6 +168,39 @@ def test_the_words_alone_open_an_export_of_each_format(mesh, tmp_path, version, 
     assert "no snapshot" in read_export(export, tmp_path / "no", words, "--snapshot=x", code=1)
 
 
+def test_in_an_export_no_snapshot_hides_a_newer_version(mesh, tmp_path):
+    def save(name, text, time):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+        os.utime(tmp_path / name, (time, time))
+
+    def read(peer, name, code):
+        peer.cli("storage", "export", tmp_path / f"export-{name}")
+        said = read_export(tmp_path / f"export-{name}", tmp_path / name, owner.words, code=code)
+        files = (it for it in (tmp_path / name).rglob("*") if it.is_file())
+        return {f"{it.parent.name}/{it.name}": it.read_text() for it in files}, said
+
+    owner = mesh.owner(keepers=3)
+    for name in ("put/thesis", "moved/thesis", "moved/notes"):
+        save(name, "final", 2000)
+    owner.cli("storage", "put", tmp_path / "put")
+    owner.cli("storage", "backup", tmp_path / "moved")
+    finals, _ = read(owner, "first", code=0)
+
+    for name in ("put/thesis", "moved/thesis"):
+        save(name, "draft", 1000)
+    (tmp_path / "moved/notes").unlink()
+    heir = mesh.heir(owner.words, mesh.keepers[0])
+    heir.cli("storage", "backup", "--each", tmp_path / "put", tmp_path / "moved")
+    files, said = read(heir, "second", code=1)
+    assert files == finals == {it: heir.cli("storage", "get", it, "-").stdout for it in finals}
+    assert said.count("of another time") == len(finals) == 3
+
+    heir.cli("storage", "snapshots", "accept")
+    heir.cli("storage", "rm", "-r", "put")
+    assert read(heir, "third", code=0)[0] == {"moved/thesis": "draft"}
+
+
 def test_a_backup_is_a_bucket(mesh, tree):
     owner = mesh.owner(keepers=3)
     owner.cli("storage", "backup", tree)

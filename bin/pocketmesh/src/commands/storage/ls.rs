@@ -3,7 +3,6 @@
 use super::{
     shown,
     state::{self, State},
-    tally,
 };
 use crate::{
     cli::storage::Ls,
@@ -18,12 +17,13 @@ use pocketmesh_types::{UnixTime, size::Size};
 
 pub async fn run(context: &Context, args: Ls) -> Outcome {
     let path = args.path.unwrap_or_default();
+    let mut gap = None;
     let mut found = if args.versions {
         state::refresh(context).await?;
         listing::versions(&context.client(), &path).await?
     } else {
         let state = State::find(context, &path, args.recursive, &args.when).await?;
-        tally::warn(state.gap.map(|gap| format!("this may lack {gap}")));
+        gap = state.gap;
         state.found
     };
     found
@@ -40,6 +40,10 @@ pub async fn run(context: &Context, args: Ls) -> Outcome {
         ));
     } else {
         output::text(of_storage(&found.files, args.versions))?;
+    }
+    if let Some(gap) = gap {
+        output::note(format!("left out: {gap}"));
+        return Ok(Exit::Partial);
     }
     Ok(Exit::Complete)
 }

@@ -123,7 +123,9 @@ pub async fn vet(context: &Context, request: &Request<'_>) -> Result<Run, Error>
         )));
     }
     tally::warn(&forecast.warnings);
-    if run.has_doubts() && question::terminal().is_some() {
+    // No snapshot keeps what `put` replaces or removes.
+    let would_lose = request.mode == Mode::Put && forecast.replaced + forecast.removed > 0;
+    if run.has_doubts() && (would_lose || question::terminal().is_some()) {
         let replaced = count(forecast.replaced, "stored file");
         let question = format!("go on, replace {replaced} and remove {}?", forecast.removed);
         question::confirm(&question, request.args.selection.yes)?;

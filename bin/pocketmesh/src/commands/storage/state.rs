@@ -41,7 +41,9 @@ pub async fn refresh(context: &Context) -> Result<(), Error> {
 
 async fn prepare(context: &Context, when: &When) -> Result<(), Error> {
     if when.at > Some(pocketmesh_io::now() + AHEAD_MAX) {
-        context.note("that time is still to come: --at is in UTC");
+        return Err(Error::usage(
+            "that time is still to come: --at is in UTC, or takes an age such as 90m",
+        ));
     }
     refresh(context).await
 }

@@ -98,7 +98,10 @@ fn slips_are_named(scene: &Scene) {
     fs::remove_file(scene.path("anna/disk")).expect("removed");
     fs::create_dir(scene.path("anna/disk")).expect("made");
     scene.write("anna/a.tmp", b"excluded");
-    let done = scene.json(OWNER, "storage put anna --delete --exclude *.tmp");
+    for slip in ["anna --delete --exclude *.tmp", "ben storage:anna"] {
+        scene.fails(OWNER, &format!("storage put {slip}"), 2, "agree with --yes");
+    }
+    let done = scene.json(OWNER, "storage put anna --delete --exclude *.tmp --yes");
     assert_eq!(done["removed"], 3);
     assert_contains(&done["warnings"][0].to_string(), "mount point");
     assert_contains(&done["warnings"][1].to_string(), "3 of 4");
@@ -116,7 +119,8 @@ fn a_held_removal_stays_held(scene: &Scene) {
         assert_eq!(held["removed"], 0);
         assert_contains(&held["warnings"].to_string(), "nothing is removed");
     }
-    assert_eq!(scene.json(OWNER, "storage put home --delete")["removed"], 3);
+    let done = scene.json(OWNER, "storage put home --delete --yes");
+    assert_eq!(done["removed"], 3);
 }
 
 fn too_much_blocks_nothing(scene: &Scene) {

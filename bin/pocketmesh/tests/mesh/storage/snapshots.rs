@@ -85,6 +85,8 @@ fn each_run_comes_back_as_it_was(scene: &Scene) {
         "the oldest snapshot",
     );
     scene.fails(OWNER, "storage get / none --at 9d", 3, "the oldest time");
+    scene.fails(OWNER, "storage ls --at 9d", 3, "the oldest time");
+    scene.fails(OWNER, "storage get / none --at 2999-01-01", 2, "to come");
     scene.fails(
         OWNER,
         "storage backup d --before false",

@@ -17,6 +17,7 @@ mod send;
 mod sqlite;
 mod tree;
 mod walk;
+mod writers;
 
 pub use options::{Folders, Mode, Options};
 pub use patterns::Patterns;
@@ -348,7 +349,7 @@ impl Run {
             databases: BTreeSet::new(),
             settled: BTreeSet::new(),
             valid: &mut self.valid,
-            rest: self.rest,
+            rule: rest::Rule::new(self.rest),
             scratch: &self.scratch,
         };
         sender.send_all().await?;

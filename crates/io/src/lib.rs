@@ -13,6 +13,7 @@
 //! | run a future, or work that blocks, beside the caller | [`spawn`], [`spawn_blocking`] |
 //! | wait for work that blocks | [`blocking`] |
 //! | tell whether an error may pass | [`is_shortage`] |
+//! | learn which files a process writes | [`procfs`] |
 //! | read the wall clock | [`now`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
@@ -40,6 +41,7 @@ mod metadata;
 pub mod nat64;
 mod offload;
 mod pool;
+pub mod procfs;
 mod shortage;
 pub mod source_ip;
 mod spawned;

@@ -3,13 +3,16 @@
 //! The figures come from `/proc`. A system without it shows no process.
 
 use crate::{confinement::Cell, group};
+use pocketmesh_io::procfs;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::{
     collections::BTreeSet,
-    fs::{self, Metadata},
+    fs::Metadata,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
+
+pub use pocketmesh_io::procfs::{numbered, text_of};
 
 pub enum Family {
     /// A signal reaches only the processes that have stayed in the guard's group.
@@ -127,27 +130,10 @@ impl Member {
     /// The inodes of the files that it has opened or mapped for writing. A file to which it
     /// only appends, such as a log, is whole at any time.
     pub fn written_inodes(&self) -> Vec<u64> {
-        // The mode of such a link tells how the file was opened.
-        let opened = numbered(&self.folder.join("fd"))
-            .filter(|(_, link)| {
-                link.symlink_metadata()
-                    .is_ok_and(|link| link.mode() & 0o200 != 0)
-            })
-            .filter(|(number, _)| !self.appends_to(*number))
-            .filter_map(|(_, link)| Some(link.metadata().ok().filter(Metadata::is_file)?.ino()));
-        let maps = text_of(&self.folder.join("maps"));
-        let mapped = maps
-            .lines()
-            .filter(|line| line.contains(" rw-s "))
-            .filter_map(|line| line.split(' ').nth(4)?.parse::<u64>().ok());
-        opened.chain(mapped).collect()
-    }
-
-    fn appends_to(&self, descriptor: i32) -> bool {
-        let about = text_of(&self.folder.join(format!("fdinfo/{descriptor}")));
-        let flags = about.lines().find_map(|line| line.strip_prefix("flags:"));
-        let flags = flags.and_then(|digits| u32::from_str_radix(digits.trim(), 8).ok());
-        flags.is_some_and(|flags| flags & rustix::fs::OFlags::APPEND.bits() != 0)
+        let opened = procfs::opened_for_writing(&self.folder);
+        opened
+            .chain(procfs::mapped_for_writing(&self.folder))
+            .collect()
     }
 }
 
@@ -160,11 +146,6 @@ fn bytes_in(file: &Path, fields: &[&str]) -> Option<u64> {
         Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
     });
     bytes.sum()
-}
-
-/// A file of `/proc`. A process chooses the names in it, and they need not be UTF-8.
-pub fn text_of(file: &Path) -> String {
-    String::from_utf8_lossy_owned(fs::read(file).unwrap_or_default())
 }
 
 /// The folders of the command, of the guard's group, and of all that these have started.
@@ -184,13 +165,4 @@ fn descendants(guard: Pid, command: Pid) -> Vec<PathBuf> {
         ids.insert(id);
     }
     ids.iter().map(|id| format!("/proc/{id}").into()).collect()
-}
-
-/// The entries whose names are numbers.
-pub fn numbered(folder: &Path) -> impl Iterator<Item = (i32, PathBuf)> + use<> {
-    let entries = fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .map_while(Result::ok);
-    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
 }

@@ -14,6 +14,7 @@ mod released;
 mod safety;
 mod sharing;
 mod snapshots;
+mod writers;
 
 use crate::program::{list, text_of};
 use crate::rig::{Testnet, assert_succeeded};

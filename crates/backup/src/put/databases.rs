@@ -96,11 +96,11 @@ async fn store(sender: &mut Sender<'_>, at: usize) -> Result<()> {
         let opened = reader.opened;
         drop(reader);
         if !has_log {
-            sleep(rest::remaining(&opened, sender.rest)).await;
+            sleep(rest::remaining(&opened, sender.rule.rest)).await;
         }
     }
     // A full disk concerns only this file.
-    let copy = duplicate(&place, sender.scratch, sender.rest, checks).await;
+    let copy = duplicate(&place, sender.scratch, sender.rule.rest, checks).await;
     let copy = copy.map_err(FileError::Io)?;
     sender.plan.tree.items[at].stat = copy.stat;
     sender.stream(at, copy.reader).await?;

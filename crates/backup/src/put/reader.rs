@@ -8,7 +8,12 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunks, storage::RESUMABLE_BYTES};
 use pocketmesh_io::blocking;
 use rustix::fs::{Mode, OFlags};
-use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
+use std::{
+    fs::File,
+    io::{self, Read, Seek},
+    os::unix::fs::FileExt,
+    path::Path,
+};
 
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -19,6 +24,8 @@ pub struct Reader {
     pub offset: u64,
     /// Whether it was seen to grow, and not to change within.
     pub is_log: bool,
+    /// Its [`digest`](Self::digest), if a memory map may change its bytes and not its times.
+    pub expected: Option<blake3::Hash>,
     /// For each part but the last, whether it is a hole, and is not read.
     holes: Vec<bool>,
     digest: blake3::Hasher,
@@ -42,9 +49,19 @@ impl Reader {
             opened,
             offset: 0,
             is_log: false,
+            expected: None,
             holes: Vec::new(),
             digest: blake3::Hasher::new(),
         })
+    }
+
+    /// Of the bytes that it has now, up to the length that it had.
+    pub fn digest(&self) -> io::Result<blake3::Hash> {
+        let mut file = &self.file;
+        file.rewind()?;
+        let mut hasher = blake3::Hasher::new();
+        hasher.update_reader(file.take(self.opened.len))?;
+        Ok(hasher.finalize())
     }
 
     /// Leaves out the parts that are holes, and returns a digit for each part.
@@ -99,6 +116,9 @@ impl Reader {
     fn is_torn(&self) -> io::Result<bool> {
         let now = Stat::of(&self.file.metadata()?);
         let len = self.opened.len;
+        if let Some(expected) = self.expected.filter(|_| self.offset >= len) {
+            return Ok(self.digest()? != expected);
+        }
         let is_written = now.modified() != self.opened.modified();
         if now.len == len && !is_written && now.changed() == self.opened.changed() {
             return Ok(false);

@@ -141,6 +141,11 @@ fn settling_seconds() -> i64 {
     TICK_SECONDS + 2 * delays.iter().sum::<i64>() / 100
 }
 
+/// The same as a duration.
+pub fn settling_time() -> Duration {
+    Duration::from_secs(settling_seconds().unsigned_abs())
+}
+
 fn log(error: io::Error) {
     tracing::debug!(%error, "failed to save the cache of compared files");
 }

@@ -6,7 +6,7 @@ use super::{
     Mode, databases,
     plan::Plan,
     reader::Reader,
-    rest::{self, Verdict, WATCHED_AT_ONCE, Watch},
+    rest::{Rule, Verdict, WATCHED_AT_ONCE, Watch},
     sqlite,
     tree::State,
     walk::has_vanished,
@@ -29,7 +29,6 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    time::Duration,
 };
 
 /// The rest of a request is for files that have grown since the walk.
@@ -49,8 +48,7 @@ pub struct Sender<'a> {
     pub settled: BTreeSet<String>,
     /// Those of them that have new contents, in which SQLite finds no damage.
     pub valid: &'a mut Vec<String>,
-    /// How long a file must have been left alone.
-    pub rest: Duration,
+    pub rule: Rule,
     /// For the copies of databases.
     pub scratch: &'a Path,
 }
@@ -107,11 +105,12 @@ impl Sender<'_> {
     /// Leaves each of these items stored, unread or gone, unless it is a database.
     async fn send(&mut self, batch: Vec<usize>) -> Result<()> {
         let sources = Vec::from_iter(batch.iter().map(|&at| self.source(at)));
-        let rest = self.rest;
-        let opened = blocking(move || open_all(sources, rest)).await;
+        let rule = self.rule.clone();
+        let opened = blocking(move || open_all(sources, &rule)).await;
         let recent = self.upload(batch.into_iter().zip(opened).collect()).await?;
         for some in recent.chunks(WATCHED_AT_ONCE) {
-            let mut watch = Watch::new(some.iter().map(|&at| (at, self.source(at).0)), rest);
+            let files = some.iter().map(|&at| (at, self.source(at).0));
+            let mut watch = Watch::new(files, self.rule.clone());
             while let Some(verdicts) = watch.next().await {
                 let opened = blocking(move || read_rested(verdicts)).await;
                 self.upload(opened).await?;
@@ -249,11 +248,11 @@ pub async fn parts(store: &dyn Store, request: &PutStored) -> Result<Vec<String>
 }
 
 /// Reads the files that fit into one request. It blocks.
-fn open_all(sources: Vec<(PathBuf, Stat)>, rest: Duration) -> Vec<Opened> {
+fn open_all(sources: Vec<(PathBuf, Stat)>, rule: &Rule) -> Vec<Opened> {
     let mut spare = BATCH_BYTES_MAX - BATCH_BYTES;
     let opened = sources
         .into_iter()
-        .map(|(place, stat)| open(&place, stat, rest, &mut spare));
+        .map(|(place, stat)| open(&place, stat, rule, &mut spare));
     opened.map(|it| it.unwrap_or_else(Opened::Failed)).collect()
 }
 
@@ -268,7 +267,7 @@ fn read_rested(verdicts: Vec<Verdict>) -> Vec<(usize, Opened)> {
 }
 
 /// `spare` is the number of bytes by which files may still have grown.
-fn open(place: &Path, mut stat: Stat, rest: Duration, spare: &mut u64) -> io::Result<Opened> {
+fn open(place: &Path, mut stat: Stat, rule: &Rule, spare: &mut u64) -> io::Result<Opened> {
     match stat.kind() {
         Some(Kind::Folder) => Ok(Opened::Read(stat, Vec::new())),
         Some(Kind::Link) => {
@@ -284,7 +283,7 @@ fn open(place: &Path, mut stat: Stat, rest: Duration, spare: &mut u64) -> io::Re
         }
         _ => {
             let reader = Reader::open(place)?;
-            if !sqlite::is_database(&reader) && !rest::remaining(&reader.opened, rest).is_zero() {
+            if !sqlite::is_database(&reader) && !rule.has_rested(&reader, place) {
                 return Ok(Opened::Recent);
             }
             read(reader, stat.len, spare)

@@ -348,6 +348,7 @@ impl Run {
             progress,
             databases: BTreeSet::new(),
             settled: BTreeSet::new(),
+            torn: BTreeSet::new(),
             valid: &mut self.valid,
             rule: rest::Rule::new(self.rest),
             scratch: &self.scratch,

@@ -121,3 +121,14 @@ fn every_listed_snapshot_restores_equal_to_its_copy_and_every_promised_one_is_li
         }
     }
 }
+
+#[test]
+fn a_large_file_that_changes_during_its_upload_is_sent_again_from_a_copy() {
+    let sqlite = Sqlite::start();
+    let mut tally = Tally::default();
+    runtime().block_on(async {
+        let world = World::new(0, &sqlite, &mut tally).await;
+        world.put_changing_file().await;
+        world.end().await;
+    });
+}

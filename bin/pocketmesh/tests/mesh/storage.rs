@@ -1,5 +1,6 @@
 //! Files at real keepers. specs/protocol/storage.md.
 
+mod attempts;
 mod backups;
 mod databases;
 mod denial;

@@ -9,13 +9,14 @@ use pocketmesh_api::{Chunks, storage::RESUMABLE_BYTES};
 use pocketmesh_io::blocking;
 use rustix::fs::{Mode, OFlags};
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, Read, Seek},
     os::unix::fs::FileExt,
     path::Path,
 };
 
 const CHUNK_BYTES: u64 = 1 << 20;
+static ZEROS: [u8; CHUNK_BYTES as usize] = [0; _];
 
 /// Reads a file up to the length that it had when it was opened.
 pub struct Reader {
@@ -40,13 +41,17 @@ impl Reader {
             Err(rustix::io::Errno::LOOP) => return Err(replaced()),
             opened => File::from(opened?),
         };
-        let opened = Stat::of(&file.metadata()?);
-        if opened.kind() != Some(Kind::File) {
+        let reader = Self::of(file)?;
+        if reader.opened.kind() != Some(Kind::File) {
             return Err(replaced());
         }
+        Ok(reader)
+    }
+
+    fn of(file: File) -> io::Result<Self> {
         Ok(Self {
+            opened: Stat::of(&file.metadata()?),
             file,
-            opened,
             offset: 0,
             is_log: false,
             expected: None,
@@ -62,6 +67,24 @@ impl Reader {
         let mut hasher = blake3::Hasher::new();
         hasher.update_reader(file.take(self.opened.len))?;
         Ok(hasher.finalize())
+    }
+
+    /// Reads from a nameless copy in `scratch`, unless that would take half of the free space.
+    pub fn detached(mut self, scratch: &Path) -> io::Result<Self> {
+        fs::create_dir_all(scratch)?;
+        let disk = rustix::fs::statvfs(scratch)?;
+        if self.opened.filled > disk.f_bavail.saturating_mul(disk.f_frsize) / 2 {
+            return Ok(self);
+        }
+        let copy = tempfile::tempfile_in(scratch)?;
+        copy.set_len(self.opened.len)?;
+        self.skip_holes()?;
+        while let Some(chunk) = self.read(CHUNK_BYTES)? {
+            if chunk != ZEROS[..chunk.len()] {
+                copy.write_all_at(&chunk, self.offset - chunk.len() as u64)?;
+            }
+        }
+        Self::of(copy)
     }
 
     /// Leaves out the parts that are holes, and returns a digit for each part.

@@ -48,8 +48,10 @@ pub struct Sender<'a> {
     pub settled: BTreeSet<String>,
     /// Those of them that have new contents, in which SQLite finds no damage.
     pub valid: &'a mut Vec<String>,
+    /// The large files whose upload has failed once.
+    pub torn: BTreeSet<String>,
     pub rule: Rule,
-    /// For the copies of databases.
+    /// For the copies of databases and of large files.
     pub scratch: &'a Path,
 }
 
@@ -107,13 +109,14 @@ impl Sender<'_> {
         let sources = Vec::from_iter(batch.iter().map(|&at| self.source(at)));
         let rule = self.rule.clone();
         let opened = blocking(move || open_all(sources, &rule)).await;
-        let recent = self.upload(batch.into_iter().zip(opened).collect()).await?;
-        for some in recent.chunks(WATCHED_AT_ONCE) {
-            let files = some.iter().map(|&at| (at, self.source(at).0));
+        let mut recent = self.upload(batch.into_iter().zip(opened).collect()).await?;
+        while !recent.is_empty() {
+            let some = recent.drain(..recent.len().min(WATCHED_AT_ONCE));
+            let files = some.map(|at| (at, self.source(at).0));
             let mut watch = Watch::new(files, self.rule.clone());
             while let Some(verdicts) = watch.next().await {
                 let opened = blocking(move || read_rested(verdicts)).await;
-                self.upload(opened).await?;
+                recent.extend(self.upload(opened).await?);
             }
         }
         Ok(())
@@ -135,7 +138,11 @@ impl Sender<'_> {
                 }
                 Opened::Large(reader) => {
                     item.stat = reader.opened;
-                    match self.stream(at, *reader).await {
+                    let path = item.path.to_string();
+                    match self.stream_large(at, *reader).await {
+                        Err(Error::File(FileError::Io(_))) if self.torn.insert(path) => {
+                            recent.push(at);
+                        }
                         Err(Error::File(FileError::Io(error))) => self.on_failed(at, error),
                         other => other?,
                     }
@@ -187,6 +194,23 @@ impl Sender<'_> {
             self.plan.seen.note(&item.stat, &etag);
         }
         item.state = State::Stored(etag.into());
+    }
+
+    /// An upload may take hours, and keepers hold even a failed one for a week. So a file that may
+    /// change is copied first. After a failure, the copy shares most chunks with what was sent.
+    async fn stream_large(&mut self, at: usize, reader: Reader) -> Result<()> {
+        let was_torn = self.torn.contains(&*self.plan.tree.items[at].path);
+        let rule = self.rule.clone();
+        let scratch = self.scratch.to_owned();
+        let steady = blocking(move || {
+            if was_torn || rule.writer(&reader.opened).is_some() {
+                return reader.detached(&scratch);
+            }
+            Ok(reader)
+        });
+        // A full disk concerns only this file.
+        let reader = steady.await.map_err(FileError::Io)?;
+        self.stream(at, reader).await
     }
 
     /// Sends the bytes of a reader as those of an item, which must have their length.

@@ -152,20 +152,33 @@ impl Upload {
 
     /// The changes that finish a local file of `len` bytes with its last part.
     fn end_with(self, index: &Index, entry: Entry, last: Entry, len: u64) -> Result<Vec<Change>> {
+        let mut changes = self.abort_other_versions(index);
         if len <= PART_BYTES {
             let entry = Entry {
                 extents: last.extents,
                 etag: last.etag,
                 ..entry
             };
-            return Ok(vec![index.change(self.path, Some(entry))]);
+            changes.push(index.change(self.path, Some(entry)));
+            return Ok(changes);
         }
         let earlier = self.parts(index).into_values().map(|file| file.entry);
         let entry = Self::join(entry, earlier.chain([last]).collect());
         if entry.size() != len {
             return Err(broken());
         }
-        Ok(self.complete(index, entry))
+        changes.extend(self.complete(index, entry));
+        Ok(changes)
+    }
+
+    /// Nobody can continue the upload of a local file that has changed since. Those of S3 have no
+    /// mode, and may run side by side.
+    fn abort_other_versions(&self, index: &Index) -> Vec<Change> {
+        let of_path = Self::all(index, &format!("{}{HIDDEN}", self.path));
+        let others = of_path.into_iter().filter(|(other, _)| {
+            other != self && other.entry(index).is_some_and(|entry| entry.mode.is_some())
+        });
+        others.flat_map(|(other, _)| other.abort(index)).collect()
     }
 
     /// Aborts the uploads that have received no part for a week.

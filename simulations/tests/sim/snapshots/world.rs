@@ -196,7 +196,7 @@ impl<'a> World<'a> {
             // The age of a real file would make a history depend on the speed of the machine.
             rest: Duration::ZERO,
         };
-        let is_empty = options.source.read_dir().unwrap().next().is_none();
+        let is_empty = (options.source.read_dir()).is_ok_and(|mut names| names.next().is_none());
         match self.device.prepare(&options).await {
             Err(Error::Usage(_)) if is_empty => None,
             prepared => Some(prepared.unwrap()),
@@ -214,6 +214,26 @@ impl<'a> World<'a> {
                 .await
                 .unwrap();
         }
+    }
+
+    /// Stores a large file that is saved anew while its first bytes are sent.
+    pub async fn put_changing_file(&self) {
+        let place = self.root.path().join("disks/image");
+        std::fs::create_dir(self.root.path().join("disks")).unwrap();
+        std::fs::write(&place, vec![1; 10 << 20]).unwrap();
+        let later = [vec![0; 1 << 20], vec![2; 8 << 20]].concat();
+        let saved = std::sync::Once::new();
+        let store = Direct {
+            locker: self.device.owner.locker(),
+            on_put: &|| saved.call_once(|| std::fs::write(&place, &later).unwrap()),
+        };
+        let run = self.prepare("disks/image", Mode::Put, Settings::default());
+        let report = run.await.unwrap().execute(&store, Arc::default()).await;
+        assert_eq!(report.unwrap().problems, [""; 0]);
+        let found = latest::find(&store, "disks", None).await.unwrap().found;
+        let target = self.root.path().join("back");
+        self.device.fetch(&found, "disks/", &target).await;
+        assert!(std::fs::read(target.join("image")).unwrap() == later);
     }
 
     async fn begin(&mut self, source: &str, keep: Option<&'static str>, delete: bool) {

@@ -3,10 +3,11 @@
 use super::{
     ASIDE, Changes, Contents, Item, Keep, RECORDS, Record, Row, Snapshot, Source,
     holds::{Baselines, Verdict},
-    pages, pruning,
+    pages, pruning, staging,
 };
 use crate::{
-    Change, Draft, Entry, Error, Extent, Index, Locker, Result, View, client::State, format::page,
+    Change, Draft, Entry, Error, Extent, Index, Locker, Result, Upload, View, client::State,
+    format::page,
 };
 use pocketmesh_io::blocking;
 use pocketmesh_types::{UnixTime, rental::RETENTION};
@@ -183,6 +184,9 @@ impl Recording {
             }
             changes.extend(pruning::sweep(index, &record.source.path));
             changes.extend(pruning::thin_out(index, &this.pins, &series, &record));
+            // The run has ended, so what it has left unfinished is a failed attempt.
+            let failed = Upload::all(index, &staging::prefix(&record.source.path));
+            changes.extend(failed.iter().flat_map(|(upload, _)| upload.abort(index)));
             changes.extend(repairs(index, &contents, &lost));
             changes.extend(additions(index, &record, &contents));
             Ok::<_, Error>(changes)

@@ -115,6 +115,9 @@ pub struct Rules {
     pub upload: Option<u64>,
     /// The limit for all that is received, in bytes per second.
     pub download: Option<u64>,
+    /// The bytes outside the home network, since the start, at which the daily limit is reached.
+    /// The lookup stays below it by itself, because its datagrams cannot be slowed down.
+    pub traffic_max: Option<u64>,
     /// Whether uploads take all they can get, instead of yielding to others on the line.
     pub fills_uplink: bool,
     /// Whether the device is online only for its owner, on a line whose bytes may cost money.

@@ -3,6 +3,7 @@
 //! `connectivity` decides when. The node here only asks: it stores nothing for others, and ends
 //! when it is not needed.
 
+mod allowance;
 mod guard;
 mod record;
 
@@ -14,7 +15,8 @@ use crate::{
     connectivity::Outcome,
     handle::Shared,
 };
-use futures::{StreamExt, future::join_all};
+use allowance::Allowance;
+use futures::{FutureExt, StreamExt, future::join_all};
 use guard::Guard;
 use n0_mainline::{Dht, MutableItem};
 use parking_lot::Mutex;
@@ -39,8 +41,16 @@ const NODE_LIFE: Duration = Duration::from_secs(600);
 const KNOWN_MAX: usize = 8;
 /// The nodes to which the library sends a record.
 const COPIES: usize = 20;
+/// The key, the signature, the number and the token that go with each copy.
+const SIGNING_BYTES: usize = 160;
 /// Reports that wait for the driver: a few records of each key in a round.
 const REPORTS_MAX: usize = 128;
+/// Of a round that the owner's rules have ended, which is no fault of the table.
+const CUT_SHORT: Outcome = Outcome {
+    has_answers: true,
+    outer_ip: None,
+    is_unpublished: true,
+};
 
 /// A round, with all that it needs.
 pub(crate) struct Visit {
@@ -86,6 +96,7 @@ async fn serve(
     reports: mpsc::Sender<Report>,
     shared: Arc<Shared>,
 ) {
+    let allowance = Allowance::new(Arc::clone(&shared.meters), shared.rules.subscribe());
     let mut node: Option<Node> = None;
     loop {
         let next = match node {
@@ -101,22 +112,22 @@ async fn serve(
             Some(None) => return,
             None => continue,
         };
-        if node.is_none() {
-            node = Node::start(&visit.nodes, &shared).await;
+        // A new node asks for its own place in the table, beside the round's first query.
+        let is_allowed = allowance.queries_left() > usize::from(node.is_none());
+        if node.is_none() && is_allowed {
+            node = Node::start(&visit.nodes, &shared, allowance.clone()).await;
         }
         let mut outcome = Outcome::default();
-        if let Some(node) = &node {
+        if !is_allowed {
+            tracing::debug!("the rest of the daily limit has no room for the lookup");
+            outcome = CUT_SHORT;
+        } else if let Some(node) = &node {
             let ended = while_online(&shared, node.visit(&visit, &reports)).await;
-            // The owner's rules have cut it short, which is no fault of the table.
-            outcome = ended.unwrap_or(Outcome {
-                has_answers: true,
-                outer_ip: None,
-                is_unpublished: true,
-            });
+            outcome = ended.unwrap_or(CUT_SHORT);
             node.remember_table(&visit.nodes, &shared).await;
         }
         // The library would keep asking by itself, and a phone's radio should rest.
-        node.take_if(|_| !outcome.has_answers || visit.is_last);
+        node.take_if(|_| !outcome.has_answers || visit.is_last || allowance.queries_left() == 0);
         tracing::debug!(?outcome, "a round of the lookup has ended");
         // The driver may have ended.
         let _ = reports.send(Report::Ended(outcome)).await;
@@ -139,16 +150,17 @@ async fn while_online<T>(shared: &Shared, work: impl Future<Output = T>) -> Opti
 struct Node {
     dht: Dht,
     guard: Guard,
+    allowance: Allowance,
     started: Instant,
     /// The highest number that was read under each key. Nodes then leave out a record that is no newer.
     numbers: Mutex<BTreeMap<[u8; 32], i64>>,
 }
 
 impl Node {
-    async fn start(names: &[String], shared: &Shared) -> Option<Self> {
+    async fn start(names: &[String], shared: &Shared, allowance: Allowance) -> Option<Self> {
         let named = join_all(names.iter().map(|name| resolve(name))).await;
         let named = Vec::from_iter(named.into_iter().flatten());
-        let guard = Guard::new(&named, Arc::clone(&shared.meters));
+        let guard = Guard::new(&named, allowance.clone());
         let mut first = Vec::from_iter(named.iter().map(SocketAddrV4::to_string));
         let known = shared.known_nodes.lock().clone();
         if known.named == names {
@@ -165,6 +177,7 @@ impl Node {
         Some(Self {
             dht,
             guard,
+            allowance,
             started: Instant::now(),
             numbers: Mutex::default(),
         })
@@ -185,18 +198,25 @@ impl Node {
 
     async fn visit(&self, visit: &Visit, reports: &mpsc::Sender<Report>) -> Outcome {
         let answers = self.guard.answers();
-        let reading = join_all(visit.reads.iter().map(|(writer, secret)| {
-            self.read(secret, move |item| {
+        // Each query says whether it has stored a record.
+        let mut queries = Vec::new();
+        if let Some(own) = &visit.own {
+            for secret in &visit.writes {
+                let publishing = self.publish(secret, own);
+                queries.push(publishing.map(|stored| stored.is_some()).boxed());
+            }
+        }
+        let writes = queries.len();
+        for (writer, secret) in &visit.reads {
+            let reading = self.read(secret, move |item| {
                 let found = secret.open(item.value());
                 found.is_none_or(|it| reports.try_send(Report::Found(*writer, it)).is_ok())
-            })
-        }));
-        let publishing = join_all(visit.own.iter().flat_map(|own| {
-            let writes = visit.writes.iter();
-            writes.map(move |secret| self.publish(secret, own))
-        }));
-        let (read, stored) = tokio::join!(reading, publishing);
-        if read.is_empty() && stored.is_empty() {
+            });
+            queries.push(reading.map(|_| false).boxed());
+        }
+        let ended = self.allowance.run(queries).await;
+        let stored = ended.iter().filter(|&&has_stored| has_stored).count();
+        if ended.is_empty() {
             // Any question shows where the nodes see us.
             let _ = timeout(STEP_WITHIN, self.dht.bootstrapped()).await;
         }
@@ -211,7 +231,7 @@ impl Node {
         Outcome {
             has_answers,
             outer_ip: outer_ip.filter(|&it| has_answers && crate::is_public(it.into())),
-            is_unpublished: stored.contains(&None),
+            is_unpublished: stored < writes,
         }
     }
 
@@ -241,7 +261,8 @@ impl Node {
         let stored = self.read(secret, |_| true).await.unwrap_or_default();
         let number = stored.saturating_add(1).max(now().0.try_into().ok()?);
         let item = MutableItem::new(&secret.signer(), &value, number, None);
-        self.guard.count_sent(COPIES * value.len());
+        self.guard
+            .count_sent(COPIES * (SIGNING_BYTES + value.len()));
         let put = timeout(STEP_WITHIN, self.dht.put_mutable(item, None)).await;
         put.ok()?
             .inspect_err(|error| tracing::debug!(%error, "no node has stored our listing"))

@@ -225,6 +225,7 @@ impl Device {
         network::Rules {
             upload,
             download,
+            traffic_max: left.map(|left| self.counted[0].saturating_add(left)),
             fills_uplink: !rules.yield_uplink,
             saves_data: verdict.is_offline,
             participation,

@@ -1,7 +1,8 @@
 //! Screens and counts what the nodes of the hash table send. They are strangers, and the library
 //! would ask any address that one of them names, also inside our own network.
 
-use crate::{is_public, traffic::Meters};
+use super::allowance::Allowance;
+use crate::is_public;
 use n0_mainline::DatagramHook;
 use pocketmesh_types::Bytes;
 use serde::Deserialize;
@@ -19,13 +20,15 @@ const ID_BYTES: usize = 20;
 /// What is counted as sent for each answer, because the library shows only what arrives. A question
 /// has about 150 bytes. *Guess*: half of all questions go to nodes that are gone.
 const SENT_BYTES_PER_ANSWER: usize = 300;
+/// Of IPv4 and UDP. With datagrams this short, they are a tenth of the traffic.
+const HEADER_BYTES: usize = 28;
 
 #[derive(Clone)]
 pub(super) struct Guard {
     /// Whether the owner has named only private nodes, so that the whole table is a private one.
     is_private: bool,
     answers: Arc<AtomicU64>,
-    meters: Arc<Meters>,
+    allowance: Allowance,
 }
 
 /// The parts of a message that name addresses.
@@ -44,12 +47,12 @@ struct Response {
 }
 
 impl Guard {
-    pub(super) fn new(named: &[SocketAddrV4], meters: Arc<Meters>) -> Self {
+    pub(super) fn new(named: &[SocketAddrV4], allowance: Allowance) -> Self {
         let is_private = |node: &SocketAddrV4| !is_public((*node.ip()).into());
         Self {
             is_private: !named.is_empty() && named.iter().all(is_private),
             answers: Arc::default(),
-            meters,
+            allowance,
         }
     }
 
@@ -59,15 +62,18 @@ impl Guard {
     }
 
     pub(super) fn count_sent(&self, bytes: usize) {
-        self.meters.upload.count(bytes as u64, self.is_private);
+        let upload = &self.allowance.meters.upload;
+        upload.count(bytes as u64, self.is_private);
     }
 
     pub(super) fn hook(&self) -> DatagramHook {
         let guard = self.clone();
         DatagramHook::new(move |packet, _| {
-            let passes = guard.passes(packet);
-            let received = packet.len() as u64;
-            guard.meters.download.count(received, guard.is_private);
+            // Nodes can name further ones without an end. A query stops when it hears no more.
+            let passes = guard.allowance.bytes_left() > 0 && guard.passes(packet);
+            let received = (HEADER_BYTES + packet.len()) as u64;
+            let download = &guard.allowance.meters.download;
+            download.count(received, guard.is_private);
             if passes {
                 guard.answers.fetch_add(1, Ordering::Relaxed);
                 guard.count_sent(SENT_BYTES_PER_ANSWER);
@@ -97,6 +103,12 @@ impl Guard {
 mod tests {
     use super::*;
 
+    fn guard(named: &str) -> Guard {
+        let (_, rules) = tokio::sync::watch::channel(crate::config::Rules::default());
+        let allowance = Allowance::new(Arc::default(), rules);
+        Guard::new(&[named.parse().unwrap()], allowance)
+    }
+
     fn answer(seen_at: [u8; 4], node: [u8; 4]) -> Vec<u8> {
         let parts: [&[u8]; 7] = [
             b"d2:ip6:",
@@ -112,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_node_cannot_send_us_into_our_own_network() {
-        let guard = Guard::new(&["11.0.0.9:6881".parse().unwrap()], Arc::default());
+        let guard = guard("11.0.0.9:6881");
         let public = [11, 0, 0, 1];
         assert!(guard.passes(&answer(public, public)));
         for inside in [[192, 168, 1, 1], [127, 0, 0, 1], [169, 254, 0, 9]] {
@@ -125,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_table_that_the_owner_has_named_may_be_private() {
-        let guard = Guard::new(&["10.0.0.9:6881".parse().unwrap()], Arc::default());
+        let guard = guard("10.0.0.9:6881");
         assert!(guard.passes(&answer([10, 0, 0, 2], [10, 0, 0, 3])));
     }
 }

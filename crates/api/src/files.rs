@@ -24,6 +24,9 @@ pub struct OutputFile {
     /// The permissions that a native task has given it, unless they are the usual ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<u32>,
+    /// When a native task last wrote it, in nanoseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modified_ns: Option<u64>,
 }
 
 /// A symbolic link that a native task left. Its target may lead anywhere.

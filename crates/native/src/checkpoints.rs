@@ -185,7 +185,7 @@ impl<'a> Checkpoints<'a> {
         Ok((listing, outline, copy))
     }
 
-    /// A checkpoint keeps neither modes nor empty folders.
+    /// A checkpoint keeps no modes, times or empty folders.
     fn outline(&self, listing: &Listing) -> Outline {
         let mut outline = Outline::default();
         for (path, found) in listing.iter().filter(|(_, found)| !found.kind.is_dir()) {
@@ -194,6 +194,7 @@ impl<'a> Checkpoints<'a> {
         for entry in outline.entries.values_mut() {
             if let Entry::File(file) = entry {
                 file.mode = None;
+                file.modified = None;
             }
         }
         outline

@@ -4,6 +4,7 @@
 //! open folder to the next, and follows no link.
 
 use pocketmesh_io::files::unless_absent;
+use pocketmesh_types::folder::time_from_nanos;
 use rustix::{
     fs::{
         AtFlags, Dir, FileType, Mode, OFlags, Stat, linkat, mkdirat, openat, readlinkat, statat,
@@ -14,14 +15,18 @@ use rustix::{
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
-    fs::{self, File, Permissions},
+    fs::{self, File, Metadata, Permissions},
     hash::{BuildHasher, RandomState},
     io,
     os::{
         fd::{AsFd, BorrowedFd, OwnedFd},
-        unix::{ffi::OsStrExt, fs::PermissionsExt},
+        unix::{
+            ffi::OsStrExt,
+            fs::{MetadataExt, PermissionsExt},
+        },
     },
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// A walk keeps one descriptor open for each level.
@@ -62,6 +67,11 @@ impl From<&Stat> for Entry {
             changed_ns: nanos(stat.st_ctime.into(), stat.st_ctime_nsec.into()),
         }
     }
+}
+
+/// When a file was last written, as a list has that.
+pub fn modified(about: &Metadata) -> Duration {
+    time_from_nanos(i128::from(about.mtime()) * 1_000_000_000 + i128::from(about.mtime_nsec()))
 }
 
 /// A new folder, which is removed when this is dropped.

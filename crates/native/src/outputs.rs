@@ -48,10 +48,10 @@ impl Outline {
                     len: found.len,
                     ..Output::default()
                 };
-                Some(Entry::File(File::new(
-                    content,
-                    found.mode.as_raw_mode() as _,
-                )))
+                Some(Entry::File(File {
+                    modified: Some(folder::time_from_nanos(found.modified_ns)),
+                    ..File::new(content, found.mode.as_raw_mode() as _)
+                }))
             }
             FileType::Directory => Some(Entry::Folder),
             FileType::Symlink => files::read_link(root, source)

@@ -9,7 +9,7 @@ use crate::{
     tree::{self, TreeError},
 };
 use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
-use core::{fmt::Write as _, ops::Bound};
+use core::{fmt::Write as _, ops::Bound, time::Duration};
 
 /// How the name of a folder begins in which a result is being written. No job sends it.
 pub const PARTIAL_PREFIX: &str = ".pocketmesh-";
@@ -37,8 +37,8 @@ pub struct File {
     pub content: Output,
     /// `None` for the mode that a new file usually gets.
     pub mode: Option<u32>,
-    /// When it was last written, in seconds since 1970. `None` if that does not matter.
-    pub modified: Option<u64>,
+    /// When it was last written, since 1970. `None` if that does not matter.
+    pub modified: Option<Duration>,
 }
 
 impl File {
@@ -171,7 +171,7 @@ impl Folder {
                 Entry::File(file) => {
                     let Output { id, len } = file.content;
                     let mode = file.mode.map_or("-".into(), |mode| format!("{mode:o}"));
-                    let time = file.modified.map_or("-".into(), |time| format!("{time}"));
+                    let time = file.modified.map_or("-".into(), text_of_time);
                     writeln!(text, "{path}\tfile\t{id} {len} {mode} {time}")
                 }
                 Entry::Link(target) => writeln!(text, "{path}\tlink\t{target}"),
@@ -235,14 +235,31 @@ fn file_of(about: &str) -> Option<File> {
     };
     let modified = match time {
         "-" => None,
-        // Larger ones would overflow the system's clock.
-        digits => Some(digits.parse::<u32>().ok()?.into()),
+        text => Some(time_of(text)?),
     };
     Some(File {
         content,
         mode,
         modified,
     })
+}
+
+fn text_of_time(time: Duration) -> String {
+    format!("{}.{:09}", time.as_secs(), time.subsec_nanos())
+}
+
+/// Parses seconds, with nine decimals or none.
+fn time_of(text: &str) -> Option<Duration> {
+    let (seconds, nanos) = text.split_once('.').unwrap_or((text, "000000000"));
+    // More seconds would overflow the system's clock.
+    let seconds = seconds.parse::<u32>().ok()?;
+    let nanos = nanos.parse().ok().filter(|_| nanos.len() == 9)?;
+    Some(Duration::new(seconds.into(), nanos))
+}
+
+/// The time that a list can hold for so many nanoseconds since 1970.
+pub fn time_from_nanos(nanos: i128) -> Duration {
+    Duration::from_nanos(nanos.clamp(0, i128::from(u32::MAX) * 1_000_000_000) as u64)
 }
 
 #[cfg(test)]
@@ -271,6 +288,14 @@ mod tests {
         for folder in [plain, rich, Folder::default()] {
             assert_eq!(Folder::from_text(&folder.to_text()), Ok(folder));
         }
+    }
+
+    #[test]
+    fn a_time_has_nine_decimals_or_none() {
+        let time = Duration::new(7, 50);
+        assert_eq!(time_of(&text_of_time(time)), Some(time));
+        assert_eq!(time_of("7"), Some(Duration::from_secs(7)));
+        assert_eq!([time_of("7.5"), time_of("4294967296")], [None; 2]);
     }
 
     #[test]

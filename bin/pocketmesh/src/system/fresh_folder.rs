@@ -11,13 +11,14 @@ use crate::outcome::Error;
 use pocketmesh_node::WriteBack;
 use pocketmesh_types::folder::{self, Folder, PARTIAL_PREFIX as PARTIAL};
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The folder that a new file system has from the start.
@@ -231,10 +232,11 @@ impl FreshFolder {
     }
 
     /// Moves each file to its path in the folder, once all are on disk. It replaces a file or a link
-    /// there in one step. Other files stay.
-    pub fn merge(self) -> Result<(), Error> {
+    /// there in one step. Other files stay. Only the `named` folders may be links, which lead to the
+    /// owner's other folders.
+    pub fn merge(self, named: &BTreeSet<PathBuf>) -> Result<(), Error> {
         self.sync()?;
-        merge(self.partial.path(), &self.dir)
+        merge(self.partial.path(), &self.dir, named)
     }
 
     /// Puts the files into their place, once they are on disk.
@@ -301,6 +303,13 @@ impl NewFile {
             .map_err(|error| cannot(&self.path, &error))
     }
 
+    /// Call this after the last write.
+    pub fn set_modified(&self, time: SystemTime) -> Result<(), Error> {
+        self.file
+            .set_modified(time)
+            .map_err(|error| cannot(&self.path, &error))
+    }
+
     /// The number of bytes written so far.
     pub fn len(&self) -> u64 {
         self.len
@@ -327,14 +336,16 @@ fn make_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-fn merge(from: &Path, to: &Path) -> Result<(), Error> {
+fn merge(from: &Path, to: &Path, named: &BTreeSet<PathBuf>) -> Result<(), Error> {
     for entry in fs::read_dir(from).map_err(|error| cannot(to, &error))? {
         let entry = entry.map_err(|error| cannot(to, &error))?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         let kind = entry.file_type().map_err(|error| cannot(&to, &error))?;
         if kind.is_dir() {
-            make_folder(&to).map_err(|error| cannot(&to, &error))?;
-            merge(&from, &to)?;
+            if !(named.contains(&to) && to.is_dir()) {
+                make_folder(&to).map_err(|error| cannot(&to, &error))?;
+            }
+            merge(&from, &to, named)?;
         } else {
             replace(&from, &to).map_err(|error| cannot(&to, &error))?;
         }
@@ -352,7 +363,12 @@ fn replace(from: &Path, to: &Path) -> io::Result<()> {
             let copy = beside.path().join("copy");
             match fs::read_link(from) {
                 Ok(target) => symlink(target, &copy)?,
-                Err(_) => fs::copy(from, &copy).and_then(|_| File::open(&copy)?.sync_all())?,
+                Err(_) => {
+                    fs::copy(from, &copy)?;
+                    let file = File::open(&copy)?;
+                    file.set_modified(from.metadata()?.modified()?)?;
+                    file.sync_all()?;
+                }
             }
             fs::rename(copy, to)
         }

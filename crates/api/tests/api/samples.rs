@@ -272,6 +272,7 @@ pub fn task_files(index: u64) -> TaskFiles {
         blob: BlobId::of(b"f"),
         len: u64::MAX,
         mode: None,
+        modified_ns: None,
     });
     TaskFiles {
         index,

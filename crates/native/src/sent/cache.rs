@@ -34,7 +34,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering::Relaxed},
     thread,
-    time::{Duration, UNIX_EPOCH},
+    time::UNIX_EPOCH,
 };
 
 const FILES: &str = "files";
@@ -349,7 +349,7 @@ impl Cache {
     fn stored(&self, id: BlobId) -> Option<File> {
         let about = self.place_of(id).metadata().ok()?;
         Some(File {
-            modified: about.mtime().try_into().ok(),
+            modified: Some(files::modified(&about)),
             ..File::new(
                 Output {
                     id,
@@ -510,8 +510,8 @@ fn mode_of(file: &File) -> u32 {
 }
 
 fn set_attributes(opened: &fs::File, file: &File) -> io::Result<()> {
-    if let Some(seconds) = file.modified {
-        opened.set_modified(UNIX_EPOCH + Duration::from_secs(seconds))?;
+    if let Some(time) = file.modified {
+        opened.set_modified(UNIX_EPOCH + time)?;
     }
     opened.set_permissions(Permissions::from_mode(mode_of(file)))
 }

@@ -1,6 +1,7 @@
 //! Lists what this device has at the paths that a job sends. specs/protocol/sent.md §1.
 
 use super::Folders;
+use crate::files;
 use pocketmesh_inputs::walk::{Links, Walk, is_hidden, is_whole};
 use pocketmesh_io::{
     atomic_file::{self, Access},
@@ -338,7 +339,7 @@ fn file_of(id: pocketmesh_types::BlobId, about: &Metadata) -> File {
         len: about.len(),
     };
     File {
-        modified: Some(about.mtime().clamp(0, u32::MAX.into()).cast_unsigned()),
+        modified: Some(files::modified(about)),
         ..File::new(content, about.mode())
     }
 }

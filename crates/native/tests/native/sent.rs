@@ -209,7 +209,7 @@ pub fn no_file_keeps_its_set_user_id_bit() {
     let line = "cp data/tool out/tool; chmod 755 out/tool; chmod 4755 out/tool; true";
     let ended = lab.ben.end_of(lab.task(&["data"], line)).unwrap();
     let list = std::io::read_to_string(Memory.open(ended.outcome.files.id).unwrap()).unwrap();
-    assert!(list.ends_with(" 755 -\n"), "{list}");
+    assert!(list.contains(" 755 "), "{list}");
 }
 
 pub fn a_borrower_reaches_no_other_borrowers_cache() {

@@ -26,7 +26,7 @@ const LISTS_AT_ONCE: usize = 256;
 /// A line of files ends with the entry that makes it so long. That of any tree is shorter.
 const LINE_BYTES: usize = 3 << 19;
 /// What an entry takes in JSON besides its path.
-const ENTRY_BYTES: usize = 128;
+const ENTRY_BYTES: usize = 176;
 /// The most tasks whose files are counted for a job's details. It takes some 100 ms.
 const COUNTED_MAX: TaskIndex = 100_000;
 
@@ -198,6 +198,7 @@ fn lines_of(
                 blob: file.content.id,
                 len: file.content.len,
                 mode: file.mode,
+                modified_ns: file.modified.map(|time| time.as_nanos() as u64),
             }),
             Entry::Link(target) => {
                 bytes += target.len();

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use pocketmesh_api::{Client, ResultScope, result::LIST_FILES};
 use pocketmesh_types::folder::{Entry, Folder, is_within};
 use pocketmesh_types::{BlobId, Hash, Output, UnixTime};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
 use std::io;
 use std::path::Path;
@@ -22,18 +22,17 @@ pub struct Returned {
     pub left_out: u64,
 }
 
-/// Fails if a link or a file is where `path` needs a folder. A link could lead anywhere.
+/// Fails if something else is where `path` needs a folder. The owner's link to one will do.
 pub fn check_place(folder: &Path, path: &str) -> Result<(), Error> {
     let mut above = Path::new(path).ancestors().skip(1);
     let is_in_the_way = |above: &&Path| {
-        let about = folder.join(above).symlink_metadata();
-        *above != Path::new("") && about.is_ok_and(|about| !about.is_dir())
+        let place = folder.join(above);
+        place.symlink_metadata().is_ok() && !place.is_dir()
     };
     match above.find(is_in_the_way) {
         None => Ok(()),
         Some(other) => Err(Error::usage(format!(
-            "cannot return {path:?}: {other:?} is a link or a file; name a path in a real folder \
-             below the current one"
+            "cannot return {path:?}: {other:?} is no folder; remove it, or name another path"
         ))),
     }
 }
@@ -83,9 +82,12 @@ pub async fn write(
     let mut returned = Returned::default();
     let attempts = attempts::all(client, id, None).await?.into_iter();
     let began = BTreeMap::from_iter(attempts.map(|it| (it.index, it.started)));
+    let mut named = BTreeSet::new();
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
         let roots = std::mem::take(&mut list.returned);
+        let above = roots.iter().flat_map(|root| Path::new(root).ancestors());
+        named.extend(above.map(|path| folder.join(path)));
         // A result that a rerun has taken over has no attempt.
         let began = began.get(&list.index).copied().unwrap_or_default();
         for (path, entry) in task_files::entries(list) {
@@ -114,6 +116,6 @@ pub async fn write(
             }
         }
     }
-    fresh.merge()?;
+    fresh.merge(&named)?;
     Ok(returned)
 }

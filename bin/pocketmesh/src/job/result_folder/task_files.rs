@@ -9,17 +9,20 @@ use pocketmesh_api::{Chunk, Chunks, Client, TaskFiles, blob::GET_BLOB};
 use pocketmesh_types::Output;
 use pocketmesh_types::folder::{Entry, File};
 use std::io;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// What one line of a job's file list names.
 pub fn entries(list: TaskFiles) -> impl Iterator<Item = (String, Entry)> {
-    let files = list.files.into_iter().map(|file| {
+    // A worker's clock may be ahead, and make takes a file from the future for newer than all.
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let files = list.files.into_iter().map(move |file| {
         let found = File {
             content: Output {
                 id: file.blob,
                 len: file.len,
             },
             mode: file.mode,
-            modified: None,
+            modified: file.modified_ns.map(|at| now.min(Duration::from_nanos(at))),
         };
         (file.path, Entry::File(found))
     });
@@ -38,9 +41,18 @@ pub async fn write(
     entry: &Entry,
 ) -> Result<bool, Error> {
     match entry {
-        Entry::File(File { content, mode, .. }) => {
-            let new = fresh.create_with(below, path, *mode)?;
-            let len = save(client.call(GET_BLOB, content.id).await?, new, fresh).await?;
+        Entry::File(File {
+            content,
+            mode,
+            modified,
+        }) => {
+            let mut new = fresh.create_with(below, path, *mode)?;
+            copy(client.call(GET_BLOB, content.id).await?, &mut new).await?;
+            if let Some(time) = modified {
+                new.set_modified(UNIX_EPOCH + *time)?;
+            }
+            let len = new.len();
+            fresh.close(new)?;
             if len != content.len {
                 return Err(Error::failed(format!(
                     "the file {path:?} of the result has {len} bytes instead of {}",

@@ -2,7 +2,11 @@
 
 use super::{device::Device, pair};
 use crate::program::assert_contains;
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    time::{Duration, UNIX_EPOCH},
+};
 
 fn read(device: &Device, path: &str) -> String {
     fs::read_to_string(device.place.path(path)).expect(path)
@@ -42,7 +46,7 @@ fn each_row_gets_its_own_files_and_its_cells_stay_text() {
 #[test]
 fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
     let device = Device::allowed();
-    make(&device, "ln -s /tmp elsewhere");
+    make(&device, "ln -s nowhere elsewhere");
     for (table, flags, said) in [
         ("a,b\n1\n", "-- true", "line 2"),
         ("a,a\n1,2\n", "-- true", "two columns"),
@@ -74,7 +78,7 @@ fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
             "--return {a} -- true",
             "below the working folder",
         ),
-        ("a\nx\n", "--return elsewhere/{a} -- true", "is a link"),
+        ("a\nx\n", "--return elsewhere/{a} -- true", "is no folder"),
         ("a\nx\nx\n", "--return {a} -- true", "would both return"),
         ("a\nx\n", "--send data -- true", "private data folder"),
     ] {
@@ -150,6 +154,25 @@ fn only_the_named_paths_of_a_task_that_succeeds_are_written() {
         assert_contains(&said, "left out the link");
         assert!(laptop.place.path("links/out").symlink_metadata().is_err());
     }
+}
+
+#[test]
+fn returned_files_keep_their_times_also_behind_a_link_to_another_disk() {
+    let device = Device::allowed();
+    let disk = tempfile::tempdir_in("/dev/shm").expect("a folder");
+    fs::set_permissions(disk.path(), fs::Permissions::from_mode(0o777)).expect("opened");
+    make(&device, &format!("ln -s {} far", disk.path().display()));
+    let script = "touch -d @1000.5 near far/data; touch -d @2000 far/index; touch -d tomorrow late";
+    let line = "run --native --return near --return far/data --return far/index --return late \
+                -- sh -c {}";
+    device.ok(line, &[script]);
+    let time = |path| {
+        let about = device.place.path(path).metadata().expect(path);
+        about.modified().expect("a time")
+    };
+    let times = [1_000_500, 1_000_500, 2_000_000].map(|ms| UNIX_EPOCH + Duration::from_millis(ms));
+    assert_eq!(["near", "far/data", "far/index"].map(time), times);
+    assert!(time("late").elapsed().is_ok() && disk.path().join("index").exists());
 }
 
 #[test]

@@ -22,7 +22,7 @@ OUTPUT_BYTES = sized(24, 2 << 10) * MIB
 MEMORY_BYTES_MAX = 300 * MIB
 
 # Otherwise the faster lender could run all tasks.
-WAIT = "touch waiting; while [ -e waiting ]; do sleep 0.1; done; "
+WAIT = "touch /tmp/waiting; while [ -e /tmp/waiting ]; do sleep 0.1; done; "
 # Each task hashes the whole reference, and writes as many bytes as its row says.
 FIRST = """echo $(id -u) $(b2sum <"$1")
     mkdir -p results

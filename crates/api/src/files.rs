@@ -27,6 +27,10 @@ pub struct OutputFile {
     /// When a native task last wrote it, in nanoseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub modified_ns: Option<u64>,
+    /// Whether a native task has added it to a sent working folder, to which it returns if its path
+    /// is free. Never true for a hidden file or for code.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_added: bool,
 }
 
 /// A symbolic link that a native task left. Its target may lead anywhere.

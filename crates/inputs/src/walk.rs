@@ -127,6 +127,15 @@ pub fn is_whole(folder: &Path) -> bool {
     folder.as_os_str().as_encoded_bytes().ends_with(b"/.")
 }
 
+/// Whether a path is hidden or lies in a hidden folder, judged by its names alone. A walk also
+/// heeds the marks of installed software, which a task could leave in a folder to reveal the rest.
+pub fn has_hidden_name(path: &Path) -> bool {
+    let names = path.iter().map(Path::new);
+    names
+        .take_while(|name| !is_called(name, &PACKAGE_FOLDERS))
+        .any(|name| is_hidden(name.as_os_str()) && !is_called(name, &PARTS))
+}
+
 /// Whether the files around a hidden one depend on it.
 fn is_needed(hidden: &Path) -> bool {
     // The named folder may be only a part of an installation, or a link into one.

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `view` | the files that a cell shows |
 //! | `sockets`, `private` | the device's sockets and the owner's private files among them |
-//! | `mounts` | what keeps the device's later mounts out |
+//! | `mounts` | what keeps the device's later mounts out, and the overlay of sent folders |
 //! | `init`, `channel` | the first process of a cell, and its messages |
 //! | `restrictions` | what that process gives up before it starts the command |
 //! | `proxy` | the only way from a task to the network |
@@ -12,7 +12,7 @@
 
 mod channel;
 pub mod init;
-mod mounts;
+pub mod mounts;
 pub mod packages;
 mod private;
 pub mod proxy;
@@ -21,9 +21,10 @@ mod restrictions;
 pub mod sockets;
 pub mod view;
 
-use crate::{files::Temporary, group, loans::Loan, task::Fault};
+use crate::{files::Temporary, group, loans::Loan, mount::Server, task::Fault};
 pub use channel::Order;
 use channel::Report;
+use mounts::Overlay;
 use proxy::Proxy;
 use rustix::{io::ioctl_fionbio, process::Signal};
 use std::{
@@ -66,6 +67,8 @@ pub enum Network {
 /// What a cell shows and allows, and its first command.
 pub struct Plan {
     pub view: View,
+    /// For a task with sent files.
+    pub overlay: Option<(Overlay, Server)>,
     pub network: Network,
     pub order: Order,
 }
@@ -170,7 +173,7 @@ fn make(plan: &Plan) -> Result<(Child, UnixStream), Fault> {
             drop(channel);
             return Err(Fault::unsupported(diagnose(child)?));
         };
-        let is_safe = shut_out_mounts(descriptors, watch);
+        let is_safe = finish_mounts(plan, descriptors, watch);
         if let Ok(true) = is_safe {
             return Ok((child, channel));
         }
@@ -204,13 +207,45 @@ fn start_bubblewrap(plan: &Plan) -> Result<(Child, UnixStream), Fault> {
 }
 
 /// Returns `false` if a writable mount may have reached the cell before.
-fn shut_out_mounts(mut descriptors: Vec<OwnedFd>, watch: mounts::Watch) -> Result<bool, Fault> {
+fn finish_mounts(
+    plan: &Plan,
+    mut descriptors: Vec<OwnedFd>,
+    watch: mounts::Watch,
+) -> Result<bool, Fault> {
     let namespace = descriptors.pop().ok_or_else(out_of_descriptors)?;
-    let mut child = mounts::start_making_private(namespace)?;
-    if !child.wait()?.success() {
+    let overlay = plan.overlay.as_ref().map(|(overlay, _)| overlay);
+    let (mut child, reports) = mounts::start_finishing(namespace, overlay)?;
+    let served = plan
+        .overlay
+        .as_ref()
+        .map_or(Ok(()), |(_, server)| serve(server, &reports));
+    let has_succeeded = child.wait()?.success();
+    served?;
+    if !has_succeeded {
         return Err(Fault::unsupported(diagnose(child)?));
     }
     Ok(!watch.has_seen_change()?)
+}
+
+/// Starts to serve the lowest layer, and waits until the overlay is mounted.
+fn serve(server: &Server, reports: &UnixStream) -> Result<(), Fault> {
+    while let Ok((report, mut descriptors)) = Report::receive(reports) {
+        match report {
+            Report::NotStarted(why) => return Err(Fault::unsupported(cannot_mount(&why))),
+            _ => server.serve(descriptors.pop().ok_or_else(out_of_descriptors)?)?,
+        }
+    }
+    Ok(())
+}
+
+/// Why sent folders cannot be shown, with the next step.
+pub fn cannot_mount(reason: &str) -> String {
+    let remedy = if reason.contains(mounts::FUSE) {
+        "run `sudo modprobe fuse` and `sudo chmod 666 /dev/fuse`, or give its container that device"
+    } else {
+        "that needs Linux 5.11 or later, and a data folder on a local disk"
+    };
+    format!("this device cannot mount sent folders ({reason}): {remedy}")
 }
 
 /// The kernel drops the descriptors of a message if the receiver has no room for them.
@@ -231,6 +266,7 @@ pub fn can_confine(dir: &Path) -> Result<(), String> {
 fn try_cell(dir: &Path) -> Result<(), Fault> {
     let (mut child, _cell) = Cell::start(Plan {
         view: View::new(dir, &Loan::default())?,
+        overlay: None,
         network: Network::None,
         order: Order {
             command: ["/bin/sh", "-c", ":"].map(Into::into).into(),

@@ -14,6 +14,9 @@ use std::{
 
 pub use pocketmesh_io::procfs::{numbered, text_of};
 
+/// The type of the kernel's overlay file system.
+const OVERLAY: i128 = 0x794c_7630;
+
 pub enum Family {
     /// A signal reaches only the processes that have stayed in the guard's group.
     Group {
@@ -120,11 +123,18 @@ impl Member {
             .map_or_else(|| self.resident_bytes(), |pages| pages + tables)
     }
 
-    /// The files that it keeps open, and that no folder lists.
-    pub fn nameless_files(&self) -> impl Iterator<Item = Metadata> {
-        numbered(&self.folder.join("fd"))
-            .filter_map(|(_, link)| link.metadata().ok())
-            .filter(|file| file.is_file() && file.nlink() == 0)
+    /// The files that it keeps open, and that no folder lists. Each comes with whether it lies in
+    /// an overlay, which gives it a device number of its own.
+    pub fn nameless_files(&self) -> impl Iterator<Item = (Metadata, bool)> {
+        numbered(&self.folder.join("fd")).filter_map(|(_, link)| {
+            let file = link.metadata().ok();
+            let file = file.filter(|file| file.is_file() && file.nlink() == 0)?;
+            let system = rustix::fs::statfs(&link);
+            Some((
+                file,
+                system.is_ok_and(|it| i128::from(it.f_type) == OVERLAY),
+            ))
+        })
     }
 
     /// The inodes of the files that it has opened or mapped for writing. A file to which it

@@ -120,6 +120,22 @@ pub fn size(root: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
+/// What is at a path. `None` if nothing is, or the way to it leads through a link.
+pub fn stat(root: &Path, path: &Path) -> io::Result<Option<Entry>> {
+    let found = descend(root, path, false)
+        .and_then(|(folder, name)| Ok(statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)?));
+    match found {
+        Ok(stat) => Ok(Some(Entry::from(&stat))),
+        Err(error) if pocketmesh_io::is_shortage(&error) => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Opens the folder at a path, which may be empty.
+pub fn open_below(root: &Path, path: &Path) -> io::Result<OwnedFd> {
+    descend(root, &path.join("name"), false).map(|(folder, _)| folder)
+}
+
 /// Opens a plain file for reading. Never waits for the other end of a FIFO.
 pub fn open(root: &Path, path: &Path) -> io::Result<File> {
     let (folder, name) = descend(root, path, false)?;

@@ -8,6 +8,7 @@ use pocketmesh_types::Output;
 use std::{
     fs,
     io::{self, Read},
+    os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
@@ -16,12 +17,18 @@ use std::{
 pub const OUT: &str = "out";
 /// The `TMPDIR` of a task that is not confined.
 pub const TEMPORARY: &str = ".tmp";
+/// The top layer of a task with sent files, and the folder that the overlay needs beside it.
+pub const UPPER: &str = "upper";
+pub const WORK: &str = "work";
 /// How old the job's files look. The clock of files is too coarse to show a prompt change.
 const AGE: Duration = Duration::from_secs(2);
 
 /// A folder that is removed when this is dropped.
 pub struct TaskFolder {
     root: Temporary,
+    path: PathBuf,
+    /// In a top layer, the task controls the way to its folder. So `path` leads through this.
+    pinned: Option<OwnedFd>,
     /// What it held before the first task.
     original: Listing,
     /// The input of the latest task, as that has found it.
@@ -29,26 +36,57 @@ pub struct TaskFolder {
 }
 
 impl TaskFolder {
-    pub fn new(parent: &Path, files: Output, blobs: &dyn Blobs) -> io::Result<Self> {
-        let mut folder = Self {
-            root: Temporary::new_in(parent)?,
+    /// With the place of a `working` folder, it lies there in the top layer of a mount.
+    pub fn new(parent: &Path, working: Option<&str>) -> io::Result<Self> {
+        let root = Temporary::new_in(parent)?;
+        let mut path = root.path().to_owned();
+        let mut pinned = None;
+        if let Some(working) = working {
+            let below = Path::new(UPPER).join(working);
+            files::create_folder(&path, &below)?;
+            files::create_folder(&path, WORK.as_ref())?;
+            let folder = pinned.insert(files::open_below(&path, &below)?);
+            path = format!("/proc/self/fd/{}/.", folder.as_raw_fd()).into();
+        }
+        Ok(Self {
+            root,
+            path,
+            pinned,
             original: Listing::new(),
             input: None,
-        };
+        })
+    }
+
+    /// Adds the job's files.
+    pub fn fill(&mut self, files: Output, blobs: &dyn Blobs) -> io::Result<()> {
         for (path, file) in blobs.folder(files)?.files() {
-            folder.write(path, blobs.open(file.content.id)?)?;
+            self.write(path, blobs.open(file.content.id)?)?;
         }
-        for path in [OUT, TEMPORARY].map(|name| folder.path().join(name)) {
+        for path in [OUT, TEMPORARY].map(|name| self.path().join(name)) {
             if !path.exists() {
                 fs::create_dir(path)?;
             }
         }
-        folder.original = files::list(folder.path())?;
-        Ok(folder)
+        self.original = files::list(self.path())?;
+        Ok(())
     }
 
+    /// The working folder, for the daemon.
     pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Holds [`UPPER`] and [`WORK`].
+    pub fn layers(&self) -> &Path {
         self.root.path()
+    }
+
+    /// Holds all that the task has written.
+    pub fn writable(&self) -> PathBuf {
+        match self.pinned {
+            Some(_) => self.root.path().join(UPPER),
+            None => self.path.clone(),
+        }
     }
 
     /// Adds a file. A tree has no modes, so each file may be a program.

@@ -14,6 +14,7 @@
 //! | `files`, `checkpoints` | safe access to a task's files, and copies of its state |
 //! | `outputs` | the files that a task returns |
 //! | [`sent`] | the folders that a requester sends, on both sides |
+//! | `mount` | those folders at their own paths in a cell, and a task's misses and changes there |
 //! | `progress` | what a running task has written and used |
 //! | `variables` | a task's environment, and the cards for `CUDA_VISIBLE_DEVICES` |
 //! | `python` | the environments that `uv` makes |
@@ -28,6 +29,7 @@ mod interpreters;
 mod launcher;
 pub mod loans;
 pub mod log;
+mod mount;
 mod outputs;
 mod process;
 mod progress;
@@ -47,6 +49,7 @@ pub use confinement::{
     view::has_gpu,
 };
 pub use launcher::{UNHIDDEN, can_hide_folder};
+pub use mount::can_mount;
 pub use progress::Progress;
 pub use runner::{Lane, Runner};
 pub use task::{Blobs, Ended, OnCheckpoint, Setup, Tap, Task};

@@ -24,11 +24,65 @@ pub struct Wanted<'a> {
     pub native: &'a Native,
     /// The paths that it returns besides those in `out/`.
     pub returns: &'a [String],
-    /// What stands for sent files, which are not its own.
-    pub sent: &'a BTreeSet<PathBuf>,
+    /// Whether its other new files may return to the working folder.
+    pub may_add: bool,
     /// The checkpoint that comes with a failure. Its files are stored already.
     pub checkpoint: Option<&'a Folder>,
     pub bytes_max: u64,
+}
+
+/// What a task has left, by its paths from the working folder.
+pub struct Written {
+    root: PathBuf,
+    listing: Listing,
+    /// Where each is below the root, if not at that path.
+    sources: BTreeMap<PathBuf, PathBuf>,
+    /// The returned paths that were sent too, and so need not be written.
+    kept: BTreeSet<String>,
+    /// The first change that cannot return.
+    refusal: Option<Fault>,
+}
+
+impl Written {
+    pub fn new(root: PathBuf) -> Self {
+        Self {
+            root,
+            listing: Listing::new(),
+            sources: BTreeMap::new(),
+            kept: BTreeSet::new(),
+            refusal: None,
+        }
+    }
+
+    /// All that may be returned of a task without sent files.
+    pub fn in_folder(place: &TaskFolder, native: &Native) -> Result<Self, Fault> {
+        let mut written = Self::new(place.path().into());
+        // A resident process may keep any number of files beside `out/`.
+        let top = Path::new(if native.resident { OUT } else { "" });
+        let below = files::list(&place.path().join(top)).map_err(refused)?;
+        written.listing = below
+            .into_iter()
+            .map(|(path, it)| (top.join(path), it))
+            .collect();
+        Ok(written)
+    }
+
+    pub fn add(&mut self, path: PathBuf, source: PathBuf, found: files::Entry) {
+        self.sources.insert(path.clone(), source);
+        self.listing.insert(path, found);
+    }
+
+    pub fn keep(&mut self, returned: &str) {
+        self.kept.insert(returned.into());
+    }
+
+    pub fn refuse(&mut self, fault: Fault) {
+        self.refusal.get_or_insert(fault);
+    }
+
+    fn source_of<'a>(&'a self, path: &'a Path) -> &'a Path {
+        self.sources.get(path).map_or(path, PathBuf::as_path)
+    }
 }
 
 /// Entries whose files have their lengths, but not their hashes yet.
@@ -103,26 +157,31 @@ pub struct Taken {
 }
 
 /// Moves a task's outputs to `blobs`.
-pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Result<Taken, Fault> {
-    let root = place.path();
-    let listing = list(root, wanted).map_err(refused)?;
+pub fn take(
+    place: &TaskFolder,
+    mut written: Written,
+    wanted: &Wanted<'_>,
+    blobs: &dyn Blobs,
+) -> Result<Taken, Fault> {
+    let refusal = written.refusal.take();
+    let Written { root, listing, .. } = &written;
     let mut outline = Outline::default();
     let mut sources = BTreeMap::new();
     let mut clash = None;
-    for (source, found) in &listing {
+    for (source, found) in listing {
         let is_returned = wanted.returns.iter().any(|path| source.starts_with(path));
         let below_out = source.strip_prefix(OUT).ok();
         let (path, rival) = match below_out.filter(|path| *path != Path::new("")) {
-            _ if wanted.sent.contains(source) || place.is_given(source, found) => continue,
+            _ if place.is_given(source, found) => continue,
             _ if is_returned => (source.as_path(), None),
             Some(path) => (path, wanted.rival_in_returns(path, found)),
             None if wanted.takes_stray(source, found) => {
-                (source.as_path(), rival_in_out(source, &listing))
+                (source.as_path(), rival_in_out(source, listing))
             }
             None => continue,
         };
         if let Some(rival) = rival {
-            if !found.kind.is_dir() && !is_copied(root, &listing, path).map_err(refused)? {
+            if !found.kind.is_dir() && !is_copied(&written, path).map_err(refused)? {
                 clash.get_or_insert_with(|| {
                     io::Error::other(format!(
                         "{source:?} and {rival:?} differ, and would come back under one name; let \
@@ -132,7 +191,12 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
             }
             continue;
         }
-        outline.add(root, source, path, found);
+        let path = match wanted.may_add && !is_returned && below_out.is_none() {
+            true => Path::new(folder::ADDED).join(path),
+            false => path.into(),
+        };
+        let source = written.source_of(source);
+        outline.add(root, source, &path, found);
         sources.insert(path, source);
     }
     if outline.bytes() > wanted.bytes_max {
@@ -155,29 +219,25 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
         }
     }
     add_checkpoint(&mut outline, wanted);
-    let is_missing = |path: &&String| !listing.contains_key(Path::new(path));
+    let is_missing =
+        |path: &&String| !listing.contains_key(Path::new(path)) && !written.kept.contains(*path);
+    let whole = clash.map_or_else(|| outline.require_whole(), Err);
     Ok(Taken {
         missing: wanted.returns.iter().find(is_missing).cloned(),
-        whole: clash
-            .map_or_else(|| outline.require_whole(), Err)
-            .map_err(refused),
+        whole: refusal.map_or(whole.map_err(refused), Err),
         files: checked(outline).map_err(refused)?,
     })
 }
 
 impl Wanted<'_> {
-    /// Whether the task's own folder holds results, as in the sandbox. A task that names its results
-    /// has no others, and a resident process still needs its files.
-    fn takes_strays(&self) -> bool {
-        self.returns.is_empty() && !self.native.resident
-    }
-
-    /// Whether something outside `out/` is a result.
+    /// Whether something outside `out/` is a result. A resident process still needs its files.
     fn takes_stray(&self, path: &Path, found: &files::Entry) -> bool {
         let is_scratch = path.starts_with(TEMPORARY)
             || (self.native.checkpoints && path.starts_with(checkpoints::FOLDER))
             || path.iter().any(|name| name == "__pycache__");
-        self.takes_strays() && found.kind.is_file() && !is_scratch
+        !self.native.resident
+            && !is_scratch
+            && (found.kind.is_file() || (self.may_add && found.kind.is_symlink()))
     }
 
     /// The returned path that takes the place of something at `path` in `out/`.
@@ -203,29 +263,21 @@ fn rival_in_out(path: &Path, listing: &Listing) -> Option<PathBuf> {
 }
 
 /// Whether `path` is a file with the same bytes in and outside `out/`, as after `cp result out/`.
-fn is_copied(root: &Path, listing: &Listing, path: &Path) -> io::Result<bool> {
+fn is_copied(written: &Written, path: &Path) -> io::Result<bool> {
     let len = |path: &Path| {
-        let file = listing.get(path).filter(|found| found.kind.is_file());
+        let file = written
+            .listing
+            .get(path)
+            .filter(|found| found.kind.is_file());
         file.map(|file| file.len)
     };
     let hash = |path: &Path| {
         let mut hasher = blake3::Hasher::new();
-        hasher.update_reader(files::open(root, path)?)?;
+        hasher.update_reader(files::open(&written.root, written.source_of(path))?)?;
         io::Result::Ok(hasher.finalize())
     };
     let copy = Path::new(OUT).join(path);
     Ok(len(path).is_some() && len(path) == len(&copy) && hash(path)? == hash(&copy)?)
-}
-
-/// All that may be returned, by its path in the task's folder.
-fn list(root: &Path, wanted: &Wanted<'_>) -> io::Result<Listing> {
-    if wanted.takes_strays() || !wanted.returns.is_empty() {
-        return files::list(root);
-    }
-    let below = files::list(&root.join(OUT))?.into_iter();
-    Ok(below
-        .map(|(path, it)| (Path::new(OUT).join(path), it))
-        .collect())
 }
 
 fn add_checkpoint(outline: &mut Outline, wanted: &Wanted<'_>) {
@@ -263,7 +315,7 @@ pub fn save_list(folder: &Folder, blobs: &dyn Blobs) -> io::Result<Output> {
     blobs.save(&mut list.as_bytes(), list.len() as u64)
 }
 
-fn refused(error: io::Error) -> Fault {
+pub fn refused(error: io::Error) -> Fault {
     Fault::unless_shortage(error, |why| {
         Fault::Task(FAILED, format!("cannot return the output files: {why}"))
     })

@@ -5,6 +5,7 @@ use crate::{
     confinement::{Cell, Order, Plan},
     family::Family,
     group::Group,
+    mount::Mount,
     progress::Live,
     task::{FAILED, Fault, Flags, TERMINATED, Tap},
     watchdog::{Quota, Watchdog},
@@ -43,11 +44,13 @@ const HEAD_BYTES: usize = size_of::<u64>();
 pub struct Stream {
     pub bytes: SpooledTempFile,
     pub len: u64,
+    pub is_within_line: bool,
 }
 
 impl Stream {
     pub fn add(&mut self, piece: &[u8]) -> io::Result<()> {
         self.len += piece.len() as u64;
+        self.is_within_line = !piece.ends_with(b"\n");
         self.bytes.write_all(piece)
     }
 }
@@ -65,6 +68,7 @@ impl Streams {
         let stream = || Stream {
             bytes: SpooledTempFile::new_in(HELD_BYTES_MAX, folder),
             len: 0,
+            is_within_line: false,
         };
         Self {
             stdout: stream(),
@@ -96,6 +100,7 @@ pub struct Exchange<'a> {
     pub is_resident: bool,
     pub checkpoints: Option<Checkpoints<'a>>,
     pub live: &'a Live,
+    pub mount: Option<&'a Mount>,
 }
 
 /// A process, which is killed when this is dropped.
@@ -195,10 +200,14 @@ impl Process {
         terms.live.begin();
         let ended = self.converse(terms, input, streams);
         terms.live.end();
+        let is_void = terms.mount.is_some_and(Mount::has_failed);
         match (&ended, &mut terms.checkpoints) {
-            (Err(_), _) => self.family.signal(Signal::KILL),
+            (Err(_), _) => {
+                self.family.signal(Signal::KILL);
+                terms.mount.iter().for_each(|mount| mount.close());
+            }
             // A shell reports a signal with a higher code, and that may have torn a save.
-            (Ok(Exit::Code(1..128)), Some(checkpoints)) => checkpoints.save_last(),
+            (Ok(Exit::Code(1..128)), Some(checkpoints)) if !is_void => checkpoints.save_last(),
             (Ok(_), _) => {}
         }
         ended
@@ -216,6 +225,10 @@ impl Process {
         self.signal_if_confined(Signal::CONT);
         loop {
             deadline += self.obey(terms.flags)?;
+            // After a failed read, its checkpoints are worth as little as its result.
+            if terms.mount.is_some_and(Mount::has_failed) {
+                return Err(Fault::stopped());
+            }
             if let Some(checkpoints) = &mut terms.checkpoints {
                 checkpoints.poll(&self.family)?;
             }

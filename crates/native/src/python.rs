@@ -96,6 +96,7 @@ impl Request<'_> {
     /// Runs a step to its end. If it fails, returns the end of its standard error.
     pub fn complaint_of(&self, mut process: Process, input: &str) -> Result<Option<String>, Fault> {
         let mut terms = Exchange {
+            mount: None,
             flags: self.flags,
             time: UV_TIME_MAX,
             tap: None,

@@ -78,9 +78,10 @@ impl Runner {
         me: PeerId,
         blobs: impl Blobs + 'static,
         peers: impl Peers + 'static,
+        is_data_folder: fn(&Path) -> bool,
         on_done: impl Fn(u64, io::Result<Ended>) + Send + Sync + 'static,
     ) -> Self {
-        let folders = Arc::new(Folders::new(dir, me, Box::new(peers)));
+        let folders = Arc::new(Folders::new(dir, me, Box::new(peers), is_data_folder));
         Self(Arc::new(Shared {
             site: Site::new(dir, me, Box::new(blobs), folders),
             state: Mutex::default(),

@@ -6,33 +6,41 @@
 //! | file | owns |
 //! | --- | --- |
 //! | `index`, `hashes` | the lists of what the requester has at the named paths |
+//! | `layout` | the folders and links that lead to those paths |
 //! | `exchange`, `serving`, `fetching` | the messages, and both ends of a transfer |
-//! | `cache` | what a worker keeps for one requester, within its limit |
-//! | `shown` | where one task finds its files |
+//! | `grant`, `source` | both ends of the questions of a running task |
+//! | `cache`, `pieces` | what a worker keeps for one requester, within its limit |
 
 mod cache;
 mod exchange;
 mod fetching;
+mod grant;
 mod hashes;
 mod index;
+pub(crate) mod layout;
+mod pieces;
 mod serving;
-mod shown;
+mod source;
 
 pub use exchange::{Connection, PROTOCOL, Peers};
 pub use index::PLATFORM;
-pub(crate) use shown::Shown;
+pub(crate) use {
+    exchange::{Found, Kind, Sought},
+    source::{Listed, Source},
+};
 
 use crate::{
-    files,
+    files::{self, Temporary},
     task::{FAILED, Fault, Setup},
     workplace::Run,
 };
 use cache::{Cache, Part};
+use grant::Grant;
 use hashes::Hashes;
 use parking_lot::Mutex;
 use pocketmesh_types::{
-    BlobId, Folder, Native, PeerId, Sent,
-    folder::Entry,
+    BlobId, Folder, Hash, JobId, Native, PeerId, Sent,
+    folder::{Entry, is_within},
     limits,
     placeholder::{Row, fill_columns},
 };
@@ -56,12 +64,33 @@ pub(crate) const CACHES: &str = "native/received";
 /// How long a list stays that no job names. Its job may be about to be submitted.
 const UNUSED_LIST_LIFE: Duration = Duration::from_secs(3600);
 
+/// The jobs for which a worker has a lease. The daemon removes each as soon as that ends.
+pub type Leases = Mutex<BTreeMap<JobId, Native>>;
+
+/// What this device has of the files of one task before that starts.
+#[derive(Default)]
+pub(crate) struct Provided {
+    pub layout: Arc<Folder>,
+    /// Each has files at their places, and stays while the task holds it.
+    pub trees: Vec<Arc<Temporary>>,
+    /// Places, each with a path of this device that it shows read-only.
+    pub in_place: BTreeMap<String, PathBuf>,
+    /// The places of all these, each with whether it holds software.
+    pub ahead: BTreeMap<String, bool>,
+    /// The links that lead there.
+    pub links: BTreeSet<String>,
+    pub source: Option<Source>,
+}
+
 /// What this device sends, and what it has received. All methods block.
 pub struct Folders {
     dir: PathBuf,
     me: PeerId,
     peers: Box<dyn Peers>,
+    is_data_folder: fn(&Path) -> bool,
     hashes: Hashes,
+    /// The misses that workers have been told of, for each layout.
+    misses: Mutex<BTreeMap<BlobId, BTreeSet<Hash>>>,
     askers: Mutex<Askers>,
     caches: Mutex<BTreeMap<PeerId, Arc<Cache>>>,
     /// The list that was read last. All tasks of a table share one.
@@ -73,11 +102,18 @@ pub struct Folders {
 }
 
 impl Folders {
-    pub(crate) fn new(dir: &Path, me: PeerId, peers: Box<dyn Peers>) -> Self {
+    pub(crate) fn new(
+        dir: &Path,
+        me: PeerId,
+        peers: Box<dyn Peers>,
+        is_data_folder: fn(&Path) -> bool,
+    ) -> Self {
         Self {
             dir: dir.into(),
             me,
             peers,
+            is_data_folder,
+            misses: Mutex::default(),
             hashes: Hashes::new(dir.join(crate::FOLDER).join("hashes")),
             askers: Mutex::default(),
             caches: Mutex::default(),
@@ -117,6 +153,9 @@ impl Folders {
     /// Removes the lists that no job has named for a while. Without any such job, this device's copies
     /// of its own files go too.
     pub fn keep_lists(&self, named: &BTreeSet<BlobId>) -> io::Result<()> {
+        self.misses
+            .lock()
+            .retain(|layout, _| named.contains(layout));
         if named.is_empty() {
             self.cache(self.me).clear()?;
         }
@@ -131,32 +170,50 @@ impl Folders {
         Ok(())
     }
 
-    /// Gets the files that the task with this row needs.
-    pub(crate) fn provide(&self, setup: &Setup, row: &Row, run: &Run) -> Result<Shown, Fault> {
+    /// Gets the files that travel ahead of the task with this row.
+    pub(crate) fn provide(
+        self: &Arc<Self>,
+        setup: &Setup,
+        row: &Row,
+        run: &Run,
+    ) -> Result<Provided, Fault> {
         let native = &setup.native;
         let loan = setup.confinement.as_ref();
         let loan = loan.filter(|_| setup.requester != self.me);
-        let mut shown = Shown::default();
+        let limit = loan.map_or(u64::MAX, |loan| loan.disk);
+        let limit = limit.min(self.quota.load(Relaxed));
+        let cache = self.cache(setup.requester);
+        let mut provided = Provided::default();
+        if let Some(layout) = native.layout {
+            provided.layout = match loan {
+                Some(_) => cache.provide_list(self, layout, limit, run)?,
+                None => self.read_list(&self.own_list(layout.id))?,
+            };
+        }
         let mut copied = Vec::new();
-        for sent in &native.sent {
-            let part = part_of(native, sent, row)?;
+        for sent in native.sent.iter().filter(|sent| sent.on_demand.is_none()) {
+            let part = provided.add_part(native, sent, row)?;
+            let is_software = sent.software.is_some();
+            let is_large =
+                sent.bytes > index::AHEAD_BYTES_MAX && provided.may_cover(&part, native, row);
             // Software writes caches of its own all the time, and has thousands of files.
-            if loan.is_none() && (sent.software.is_some() || self.may_mount(&part)?) {
-                shown.add_in_place(&part)?;
-            } else {
+            if loan.is_none() && (is_software || (is_large && self.may_mount(&part)?)) {
+                for (at, place) in part.places {
+                    let real = Path::new("/").join(&place).canonicalize();
+                    let real = real.map_err(|_| Fault::changed(&place))?;
+                    provided.in_place.insert(at, real);
+                }
+            } else if !copied.contains(&part) {
                 copied.push(part);
             }
         }
-        if !copied.is_empty() {
-            let limit = loan.map_or(u64::MAX, |loan| loan.disk);
-            let limit = limit.min(self.quota.load(Relaxed));
-            let cache = self.cache(setup.requester);
-            let trees = cache.provide(self, &copied, limit, run)?;
-            for (part, tree) in copied.iter().zip(trees) {
-                shown.add_tree(part, tree)?;
-            }
-        }
-        Ok(shown)
+        provided.trees = cache.provide(self, &copied, limit, run)?;
+        let has_pieces = loan.is_some() && native.sent.iter().any(|it| it.on_demand.is_some());
+        let used = has_pieces.then(|| cache.used()).transpose()?;
+        let room = used.map(|used| limit.saturating_sub(used.saturating_sub(cache.pieces.bytes())));
+        let cache = room.map(|room| (cache, room));
+        provided.source = Some(Source::new(self, setup.requester, Grant::of(native), cache));
+        Ok(provided)
     }
 
     /// Whether this device's own paths show a task what other devices get. A mount cannot leave out
@@ -219,17 +276,60 @@ pub(crate) fn cache_of(dir: &Path, requester: &PeerId) -> PathBuf {
     dir.join(CACHES).join(requester.to_string())
 }
 
-/// What the task with this row needs of one list.
-fn part_of(native: &Native, sent: &Sent, row: &Row) -> Result<Part, Fault> {
-    let mut places = BTreeMap::new();
-    let mut alias = sent.alias.clone();
-    for path in sent.paths.iter().map(|path| fill_columns(path, row)) {
-        let place = native.place_of(&path);
+/// The lists that the workers of a job may ask for.
+pub fn lists_of(native: &Native) -> impl Iterator<Item = BlobId> {
+    let lists = native.sent.iter().map(|sent| sent.list);
+    lists.chain(native.layout).map(|list| list.id)
+}
+
+impl Provided {
+    /// Where a path of the job leads for the task.
+    pub fn real_place(&mut self, native: &Native, path: &str) -> Result<String, Fault> {
+        let place = native.place_of(path);
         let place = place.map_err(|error| Fault::Task(FAILED, error.to_string()))?;
-        places.insert(alias.take().unwrap_or(path), place);
+        let real = layout::resolve(&place, |step| match self.layout.entries().get(step)? {
+            Entry::Link(target) => {
+                self.links.insert(step.into());
+                Some(target.clone())
+            }
+            Entry::File(_) | Entry::Folder => None,
+        });
+        let is_allowed = |place: &String| layout::may_show(native, place);
+        let real = real.filter(|real| is_allowed(real) && self.links.iter().all(is_allowed));
+        real.ok_or_else(|| Fault::Task(FAILED, format!("{path:?} leads to no sent file")))
     }
-    Ok(Part {
-        list: sent.list,
-        places,
-    })
+
+    /// Notes what the task with this row needs of one list.
+    fn add_part(&mut self, native: &Native, sent: &Sent, row: &Row) -> Result<Part, Fault> {
+        let mut places = BTreeMap::new();
+        let mut alias = sent.alias.as_ref();
+        for path in sent.paths.iter().map(|path| fill_columns(path, row)) {
+            let place = self.real_place(native, &path)?;
+            let at = match alias.take() {
+                Some(alias) => self.real_place(native, alias)?,
+                None => place.clone(),
+            };
+            self.ahead.insert(at.clone(), sent.software.is_some());
+            places.insert(at, place);
+        }
+        Ok(Part {
+            list: sent.list,
+            places,
+        })
+    }
+
+    /// Whether a part may be read-only, because the task has nothing to write there.
+    fn may_cover(&mut self, part: &Part, native: &Native, row: &Row) -> bool {
+        let returns = native.returns_of(row).unwrap_or_default();
+        let returns = Vec::from_iter(
+            returns
+                .iter()
+                .flat_map(|path| self.real_place(native, path)),
+        );
+        part.places.keys().all(|at| {
+            let overlaps = |other: &String| is_within(other, at) || is_within(at, other);
+            !is_within(native.working_folder.trim_start_matches('/'), at)
+                && !returns.iter().any(overlaps)
+        })
+    }
 }

@@ -8,12 +8,13 @@ use crate::{
         view::{self, View},
     },
     files::Listing,
+    folder::TaskFolder,
     group::Group,
     loans::Loan,
+    mount::Mount,
     process::Process,
     progress::Live,
     python::{Environments, Request},
-    sent::Shown,
     task::{Fault, Setup, Task},
     variables::{self, Variables},
     watchdog::{Disk, Quota},
@@ -34,7 +35,7 @@ pub struct Start<'a> {
     pub task: &'a Task,
     /// Those that its row or its cards decide.
     pub variables: &'a Variables,
-    pub sent: &'a Shown,
+    pub mount: Option<&'a Mount>,
     pub live: &'a Live,
 }
 
@@ -98,11 +99,12 @@ impl Starter {
     pub fn start(
         &mut self,
         dir: &Path,
-        here: &Path,
+        folder: &TaskFolder,
         start: &Start<'_>,
         last: Option<Process>,
     ) -> Result<Process, Fault> {
         let task = start.task;
+        let here = folder.path();
         let mut variables = self.variables.clone();
         variables.extend(start.variables.clone());
         let (loan, python) = match &self.mode {
@@ -110,7 +112,7 @@ impl Starter {
             Mode::Confined(loan, python) => (loan, python),
         };
         let native = &task.setup.native;
-        let order = Order {
+        let mut order = Order {
             command: task.command.clone(),
             variables,
             needs: native.needs.commands.clone(),
@@ -122,7 +124,7 @@ impl Starter {
             io::Result::Ok(Quota {
                 memory: task.memory.or(Some(task.memory_share)),
                 is_memory_a_share: task.memory.is_none(),
-                disk: Some(Disk::new(scratch, here, loan.disk)?),
+                disk: Some(Disk::new(scratch, &folder.writable(), loan.disk)?),
                 without_sockets,
             })
         };
@@ -135,11 +137,16 @@ impl Starter {
             return last.follow(&order, quota);
         }
         let mut view = View::new(dir, loan)?;
-        view.write(here, view::TASK);
         if let Some(python) = python {
             python.show_in(&mut view);
         }
-        start.sent.show_in(&mut view)?;
+        let overlay = start.mount.map(|mount| mount.show_in(&mut view, folder));
+        let overlay = overlay.transpose()?;
+        order.folder = start.mount.map(Mount::working_folder);
+        match &overlay {
+            Some((overlay, _)) => order.writable.clone_from(&overlay.roots),
+            None => view.write(here, view::TASK),
+        }
         if let Some(socket) = view.shown_socket() {
             tracing::warn!(
                 ?socket,
@@ -155,6 +162,7 @@ impl Starter {
         let scratch = view.scratch().to_owned();
         let plan = Plan {
             view,
+            overlay,
             network: if loan.network {
                 Network::Proxy
             } else {

@@ -162,6 +162,16 @@ impl Fault {
         Self::unless_shortage(error, |_| Self::changed(place))
     }
 
+    /// The task has read a file that its owner has, and does not give.
+    pub fn withheld(place: &str) -> Self {
+        let path = format!("/{place}");
+        let why = format!(
+            "the task read {path:?}, which was not sent: if other devices may read it, add \
+             `--send {path}`"
+        );
+        Self::Task(FAILED, why)
+    }
+
     pub fn not_found(name: &str) -> Self {
         let remedy = if name.contains(' ') {
             "for a line of the shell, put `sh -c` before it"

@@ -148,7 +148,14 @@ impl Quota {
         let (on_disk, in_memory): (BTreeMap<_, _>, _) = members
             .iter()
             .flat_map(Member::nameless_files)
-            .map(|file| ((file.dev(), file.ino()), 512 * file.blocks()))
+            .map(|(file, is_in_overlay)| {
+                let device = if is_in_overlay {
+                    disk.device
+                } else {
+                    file.dev()
+                };
+                ((device, file.ino()), 512 * file.blocks())
+            })
             .partition(|((device, _), _)| *device == disk.device);
         self.check_memory(in_memory.values().sum())?;
         disk.check(on_disk.values().sum())

@@ -6,11 +6,12 @@ use crate::{
     confinement, files,
     folder::TaskFolder,
     log::Log,
-    outputs::{self, Wanted},
+    mount::Mount,
+    outputs::{self, Wanted, Written},
     process::{Exchange, PIECE_BYTES, Process, Stream, Streams},
     progress::Live,
     python::{Environments, Request},
-    sent::{Folders, Shown},
+    sent::{Folders, layout},
     starter::{Start, Starter},
     task::{Blobs, Ended, FAILED, Fault, Flags, Setup, Task},
     variables::{CARDS, Variables},
@@ -194,14 +195,20 @@ impl Site {
         let wanted = Wanted {
             native: &place.setup.native,
             returns: &attempt.returns,
-            sent: place.sent.placed(),
+            may_add: has_succeeded && place.setup.native.sends_working_folder(),
             checkpoint: attempt.checkpoint.as_ref().filter(|_| !has_succeeded),
             bytes_max: match attempt.task.folder_bytes_max {
                 u64::MAX => u64::MAX,
                 _ => attempt.streams.room(),
             },
         };
-        let taken = outputs::take(&place.folder, &wanted, &*self.blobs)?;
+        let written = match &place.mount {
+            Some(mount) => {
+                mount.written(&place.folder, has_succeeded.then_some(&attempt.run.flags))?
+            }
+            None => Written::in_folder(&place.folder, &place.setup.native)?,
+        };
+        let taken = outputs::take(&place.folder, written, &wanted, &*self.blobs)?;
         attempt.files = taken.files;
         match taken.whole {
             // A task that has failed keeps its own exit code.
@@ -219,7 +226,13 @@ impl Site {
 
     /// Adds a line to a task's standard error.
     fn remark(&self, text: &str, attempt: &mut Attempt<'_>) -> io::Result<()> {
-        let line = format!("pocketmesh on {}: {text}\n", self.me.short());
+        // A task that was killed may have been in the middle of a line.
+        let start = if attempt.streams.stderr.is_within_line {
+            "\n"
+        } else {
+            ""
+        };
+        let line = format!("{start}pocketmesh on {}: {text}\n", self.me.short());
         // A requester takes an outcome beyond the limit for a lie.
         let files = match attempt.task.folder_bytes_max {
             u64::MAX => 0,
@@ -272,13 +285,14 @@ impl Attempt<'_> {
 
 /// Where tasks run. Dropping it kills their processes, and then removes their folder.
 pub struct Workplace {
+    /// Dropped first: a process that waits for a sent file cannot end before.
+    mount: Option<Mount>,
     /// Between tasks, only a resident one.
     process: Option<Process>,
     /// That of the last task, whose cell may serve the next one.
     last: Option<Process>,
     starter: Starter,
     folder: TaskFolder,
-    sent: Shown,
     cards: Vec<String>,
     memory: Option<u64>,
     setup: Setup,
@@ -298,7 +312,13 @@ impl Workplace {
         } else {
             site.dir.join(OPEN_FOLDER).join(WORK)
         };
-        let folder = TaskFolder::new(&parent, task.setup.files, &*site.blobs)?;
+        let native = &task.setup.native;
+        let working = (!native.sent.is_empty()).then(|| layout::working_place(native));
+        let working = working
+            .transpose()
+            .map_err(|why| Fault::Task(FAILED, why))?;
+        let mut folder = TaskFolder::new(&parent, working.as_deref())?;
+        folder.fill(task.setup.files, &*site.blobs)?;
         let python = task.setup.native.python.as_ref().map(|python| Request {
             dir: &site.dir,
             python,
@@ -317,7 +337,7 @@ impl Workplace {
                 &site.environments,
             )?,
             folder,
-            sent: Shown::default(),
+            mount: None,
             cards: Vec::new(),
             memory: task.memory,
             setup: task.setup.clone(),
@@ -338,7 +358,17 @@ impl Workplace {
     /// Whether this task may run here. Only resident processes serve several jobs.
     pub fn suits(&self, task: &Task, cards: &[String]) -> bool {
         let is_same_work = if self.setup.native.resident {
-            self.command == task.command && self.cards == cards
+            // A mount shows neither the next input, nor the owner's files as they are by now.
+            let is_stale = self.mount.is_some()
+                && (!task.input_name.is_empty()
+                    || (self.job != task.job
+                        && self
+                            .setup
+                            .native
+                            .sent
+                            .iter()
+                            .any(|it| it.on_demand.is_some())));
+            self.command == task.command && self.cards == cards && !is_stale
         } else {
             self.job == task.job
         };
@@ -374,14 +404,55 @@ impl Workplace {
             self.cards.clone_from(&attempt.run.cards);
             let task = &attempt.task;
             let row = with_index(attempt.row.clone(), task.index);
-            self.sent = site.folders.provide(&task.setup, &row, attempt.run)?;
-            self.sent.place_in(self.folder.path(), &attempt.returns)?;
+            if task.setup.native.sent.is_empty() {
+                return self.make_return_folders(&attempt.returns);
+            }
+            let provided = site.folders.provide(&task.setup, &row, attempt.run)?;
+            self.mount = Some(Mount::new(
+                provided,
+                &task.setup,
+                &attempt.returns,
+                &self.folder,
+            )?);
         }
         Ok(())
     }
 
+    fn make_return_folders(&self, returns: &[String]) -> Result<(), Fault> {
+        returns.iter().try_for_each(|path| {
+            files::create_parents(self.folder.path(), path.as_ref()).map_err(|error| {
+                let why = format!("cannot make the folder for {path:?}: {error}");
+                Fault::unless_shortage(error, |_| Fault::Task(FAILED, why))
+            })
+        })
+    }
+
+    /// Runs the task. What it has missed of its owner's files counts more than how it has ended.
     fn run(&mut self, site: &Site, attempt: &mut Attempt<'_>) -> Result<Exit, Fault> {
         self.prepare(site, attempt)?;
+        let exit = self.run_command(site, attempt);
+        let Some(mount) = &self.mount else {
+            return exit;
+        };
+        if let Some(fault) = mount.take_fault() {
+            return Err(fault);
+        }
+        // A command that could not start may be among the misses.
+        if exit.is_ok() || self.process.is_none() {
+            mount.check_misses(&attempt.run.flags)?;
+        }
+        if matches!(exit, Ok(Exit::Code(1..)))
+            && let Some(folder) = mount.searched_for_modules()
+        {
+            let note = format!(
+                "Python saw only the sent files in {folder:?}: if it lacks a module, add `--send {folder}`"
+            );
+            site.remark(&note, attempt)?;
+        }
+        exit
+    }
+
+    fn run_command(&mut self, site: &Site, attempt: &mut Attempt<'_>) -> Result<Exit, Fault> {
         let (task, Run { flags, live, .. }) = (&attempt.task, attempt.run);
         let staging = site.dir.join(crate::FOLDER);
         let checkpoints = self
@@ -403,14 +474,14 @@ impl Workplace {
         let start = Start {
             task,
             variables: &attempt.variables(),
-            sent: &self.sent,
+            mount: self.mount.as_ref(),
             live,
         };
         let process = match self.process.take() {
             Some(resident) => resident,
             None => self
                 .starter
-                .start(&site.dir, self.folder.path(), &start, self.last.take())?,
+                .start(&site.dir, &self.folder, &start, self.last.take())?,
         };
         let mut terms = Exchange {
             checkpoints,
@@ -419,6 +490,7 @@ impl Workplace {
             time: Duration::from_millis(task.limits.wall_ms),
             tap: task.tap.as_ref(),
             is_resident,
+            mount: self.mount.as_ref(),
         };
         let process = self.process.insert(process);
         let exit = process.exchange(&mut terms, input, &mut attempt.streams);
@@ -439,10 +511,10 @@ impl Workplace {
         if self.setup.native.resident {
             return Some(self);
         }
-        let process = self.process.take()?;
+        // A top layer serves one mount only.
+        let process = self.process.take_if(|_| self.mount.is_none())?;
         let has_left_processes = process.has_pipes();
         self.last = Some(process).filter(|it| it.idle_cell().is_some());
-        self.sent = Shown::default();
         (!has_left_processes && self.folder.reset().ok()?).then_some(self)
     }
 }

@@ -157,6 +157,7 @@ impl Driver {
             if self.removals.is_due() {
                 self.follow_settings().await;
             }
+            self.compute.native().follow_leases(&self.peer);
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
             let interval = self.rules.check_interval(&self.peer, self.home.config());
             let next_check = self.clock.at(checked + interval);

@@ -45,6 +45,8 @@ pub(crate) struct GrantFiles {
     unsaved: BTreeMap<PeerId, WrongResult>,
     /// The answer of [`can_lend`]. `None` while there is no loan.
     trial: Option<Result<(), String>>,
+    /// Whether a task has been shown a sent folder here.
+    can_mount: bool,
     /// Whether this device has been removed from its closed mesh.
     is_removed: bool,
     hours: Hours,
@@ -60,6 +62,7 @@ impl GrantFiles {
             suspensions: BTreeMap::new(),
             unsaved: BTreeMap::new(),
             trial: None,
+            can_mount: false,
             is_removed: false,
             hours: Hours::open(dir),
         }
@@ -105,9 +108,9 @@ impl GrantFiles {
         });
     }
 
-    /// Whether a cell has been made here. That is tried only if native tasks may run.
-    pub fn can_confine(&self) -> bool {
-        self.trial == Some(Ok(()))
+    /// Whether tasks can have sent folders here. That is tried only if native tasks may run.
+    pub fn can_mount(&self) -> bool {
+        self.can_mount
     }
 
     /// Reads the table again.
@@ -180,6 +183,16 @@ impl GrantFiles {
         if matches!(self.trial, Some(Err(_))) {
             self.trial = Some(can_lend(&self.dir));
         }
+        if !self.can_mount {
+            self.try_mounting();
+        }
+    }
+
+    fn try_mounting(&mut self) {
+        self.can_mount = self.trial == Some(Ok(()))
+            && native::can_mount(&self.dir)
+                .inspect_err(|why| tracing::debug!("{why}"))
+                .is_ok();
     }
 
     /// Returns the borrowers whose loans have other terms than before.
@@ -188,6 +201,7 @@ impl GrantFiles {
         let may_confine = serves_members || !loans.is_empty();
         if may_confine != self.trial.is_some() || loans.is_empty() != self.loans.is_empty() {
             self.trial = may_confine.then(|| can_lend(&self.dir));
+            self.try_mounting();
         }
         let mut altered = Vec::new();
         for (borrower, old) in std::mem::replace(&mut self.loans, loans) {

@@ -15,7 +15,7 @@ pub struct Equipment {
     pub own: Resources,
     /// Its system and processor, such as `linux-x86_64`.
     pub platform: String,
-    /// Whether it can show the folders that a member sends. A lender always can.
+    /// Whether it can show the folders that a job sends.
     pub can_mount: bool,
 }
 

@@ -227,7 +227,7 @@ fn terms(context: &Context, borrower: Option<&Borrower>) -> NativeTerms {
         lent_seconds: borrower.map_or(0, |it| it.lent_seconds),
         gpus: cards_for(context, borrower),
         platform: equipment.platform.clone(),
-        can_mount: borrower.is_some() || equipment.can_mount,
+        can_mount: equipment.can_mount,
         disk: borrower.and_then(|it| it.disk),
     }
 }

@@ -13,6 +13,8 @@ use core::{fmt::Write as _, ops::Bound, time::Duration};
 
 /// How the name of a folder begins in which a result is being written. No job sends it.
 pub const PARTIAL_PREFIX: &str = ".pocketmesh-";
+/// The folder in a task's list with the files that it has added to a sent working folder.
+pub const ADDED: &str = ".pocketmesh-added";
 /// The first line of a list that is not that of a tree.
 const HEADER: &str = "pocketmesh folder 1\n";
 /// The bits of a mode that travel. Without the others, no file can run as its owner.

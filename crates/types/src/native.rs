@@ -69,6 +69,9 @@ pub struct Native {
     /// Files and folders of the requester, which tasks read under the same paths.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub sent: Vec<Sent>,
+    /// The list of the folders and links that lead to those paths. The daemon fills it in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub layout: Option<Output>,
     /// Relative paths of files and folders that each task must write. They are returned together
     /// with the files in `out/`. Here and in `sent`, `{index}` becomes the task's number.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -95,6 +98,10 @@ pub struct Sent {
     /// Set if its only path is a folder of software that tasks should find.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub software: Option<Software>,
+    /// Set if its only path is a folder whose files tasks fetch when they read them: the real
+    /// path of that, without the first `/`. It then has no list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_demand: Option<String>,
 }
 
 /// A kind of folder for which a task gets variables.
@@ -346,6 +353,13 @@ impl Native {
         let sent = self.sent.iter().flat_map(|sent| &sent.paths);
         let mut paths = sent.chain(&self.returns);
         paths.any(|path| fill_columns(path, &row) != *path)
+    }
+
+    /// Whether its tasks see all of the working folder. Then their new files return to it.
+    pub fn sends_working_folder(&self) -> bool {
+        let working = self.working_folder.trim_start_matches('/');
+        let mut folders = self.sent.iter().filter_map(|sent| sent.on_demand.as_ref());
+        folders.any(|folder| folder::is_within(working, folder))
     }
 
     /// The bytes of the sent files that one task needs at most.

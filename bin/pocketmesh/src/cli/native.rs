@@ -88,13 +88,13 @@ pub struct NativeJob {
     /// The task should look there when it starts, and close its files after each save.
     #[arg(long, requires = "native", conflicts_with = "program")]
     pub checkpoint: bool,
-    /// Show native tasks this file or folder under the same path, read-only; can be repeated
+    /// Let native tasks read this file or folder, and run them at the current path; can be repeated
     ///
-    /// It may have any size, links, and programs. Each device keeps a copy, so a later job sends
-    /// only what has changed. The commands of a conda or virtual environment come first on PATH,
-    /// and R finds the packages of a library. Such tasks are confined on every device, and see none
-    /// of your other files. They can change a copy of a path that they also --return. A folder's
-    /// hidden files are left out, unless you name them, or write FOLDER/.
+    /// It may have any size, links, and programs. Of a large folder and of the current one, a task
+    /// fetches only what it reads. The commands of a conda or virtual environment come first on
+    /// PATH, and R finds the packages of a library. A task fails if it looks for another of your
+    /// files, or changes one that it does not --return. A folder's hidden files show only their
+    /// names, unless you name them, or write FOLDER/.
     #[arg(long, value_name = "PATH", value_parser = path())]
     #[arg(requires = "native", conflicts_with = "program")]
     pub send: Vec<PathBuf>,

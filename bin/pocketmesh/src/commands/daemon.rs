@@ -250,6 +250,8 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let filter = chosen.unwrap_or_else(|| level.parse().expect("these are valid"));
     // It logs each missing key as an error, and its details have names and signatures.
     let filter = filter.with_target("s3s", None::<tracing::Level>);
+    // It warns of each optional request that a task's mount leaves to the kernel.
+    let filter = filter.with_target("fuser", tracing::Level::ERROR);
     // It logs an error every few seconds while the device is offline.
     let filter = match shows_targets {
         true => filter,

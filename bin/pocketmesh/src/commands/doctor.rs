@@ -138,8 +138,11 @@ fn native_tasks(context: &Context) -> impl Iterator<Item = Finding> {
         || (are_allowed && cfg!(target_os = "linux"))
         || !rows.devices(Kind::Lend, "").is_empty();
     let obstacle = is_wanted.then(|| can_lend(&context.dir).err()).flatten();
+    let no_mounts =
+        (is_wanted && obstacle.is_none()).then(|| native::can_mount(&context.dir).err());
     unhidden
         .into_iter()
+        .chain(no_mounts.flatten().map(|why| Finding::lacks("--send", why)))
         .chain(obstacle.map(|why| Finding::lacks("lend and --send", why)))
 }
 

@@ -87,6 +87,11 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     if loan.gpu && !has_gpu() {
         output::note("warning: this device shows no GPU, but would get the tasks that need one");
     }
+    if let Err(why) = pocketmesh_node::native::can_mount(&context.dir) {
+        output::note(format!(
+            "warning: it gets no task that sends files, because {why}"
+        ));
+    }
     question::confirm("lend this device?", args.yes)?;
     for (peer, name) in &devices {
         loan.name.clone_from(name);

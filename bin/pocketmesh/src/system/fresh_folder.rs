@@ -205,6 +205,17 @@ impl FreshFolder {
         self.create(below, free.as_deref().unwrap_or(name))
     }
 
+    /// Takes back a file of the root, with the folders that only it has needed.
+    pub fn remove(&self, path: &str) -> Result<(), Error> {
+        let place = self.partial.path().join(path);
+        fs::remove_file(&place).map_err(|error| cannot(&place, &error))?;
+        for (end, _) in path.rmatch_indices('/') {
+            // This fails for a folder with other files.
+            let _ = fs::remove_dir(self.partial.path().join(&path[..end]));
+        }
+        Ok(())
+    }
+
     /// Takes a complete file. It is synced together with others.
     pub fn close(&self, file: NewFile) -> Result<(), Error> {
         if self.unsynced.borrow().len() == UNSYNCED_MAX {

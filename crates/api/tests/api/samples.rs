@@ -273,6 +273,7 @@ pub fn task_files(index: u64) -> TaskFiles {
         len: u64::MAX,
         mode: None,
         modified_ns: None,
+        is_added: false,
     });
     TaskFiles {
         index,

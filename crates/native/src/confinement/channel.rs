@@ -17,6 +17,7 @@ use std::{
         fd::{AsFd, OwnedFd},
         unix::net::UnixStream,
     },
+    path::PathBuf,
 };
 
 pub const STOP: u8 = b's';
@@ -45,6 +46,12 @@ pub struct Order {
     /// Whether the cell outlasts the command, which then has streams of its own.
     #[serde(default)]
     pub may_follow: bool,
+    /// Where it runs, unless that is the task's own folder.
+    #[serde(default)]
+    pub folder: Option<PathBuf>,
+    /// Where it may write besides the usual places.
+    #[serde(default)]
+    pub writable: Vec<PathBuf>,
 }
 
 impl Order {

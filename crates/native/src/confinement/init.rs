@@ -34,7 +34,7 @@ pub const INIT_COMMAND: &str = "confined-init";
 pub fn init_main() -> io::Result<ExitCode> {
     let argument = env::args_os().nth(2).unwrap_or_default();
     if argument == mounts::MAKE_PRIVATE {
-        mounts::make_private(io::stdin().as_fd())?;
+        mounts::finish_cell(env::args().nth(3).as_deref())?;
         return Ok(ExitCode::SUCCESS);
     }
     run_cell()
@@ -61,7 +61,7 @@ fn run_cell() -> io::Result<ExitCode> {
     let requests = channel.try_clone()?;
     let (further, orders) = sync_channel(1);
     thread::Builder::new().spawn(move || obey(&requests, further))?;
-    restrict(order.may_see_sockets)?;
+    restrict(order.may_see_sockets, &order.writable)?;
     loop {
         if let Some(address) = proxy {
             variables::add_proxy(&mut order.variables, address);
@@ -99,12 +99,15 @@ fn run_cell() -> io::Result<ExitCode> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn restrict(_: bool) -> io::Result<()> {
+fn restrict(_: bool, _: &[std::path::PathBuf]) -> io::Result<()> {
     Err(ErrorKind::Unsupported.into())
 }
 
 fn start(order: &Order) -> Result<Child, Report> {
     let failed = |error: io::Error| Report::NotStarted(error.to_string());
+    if let Some(folder) = &order.folder {
+        env::set_current_dir(folder).map_err(failed)?;
+    }
     let here = env::current_dir().map_err(failed)?;
     let find = |name| variables::find(&order.variables, &here, name);
     if let Some(needed) = order.needs.iter().find(|name| find(name).is_none()) {

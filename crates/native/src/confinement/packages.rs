@@ -181,6 +181,7 @@ impl Installer<'_> {
         };
         let mut plan = Plan {
             view: View::new(self.request.dir, self.loan)?,
+            overlay: None,
             network: Network::None,
             order: Order {
                 command: command.split(' ').map(Into::into).collect(),

@@ -16,7 +16,11 @@ use seccompiler::{
     SeccompCmpOp::{self, Eq, MaskedEq, Ne},
     SeccompCondition, SeccompFilter, SeccompRule,
 };
-use std::{collections::BTreeMap, env, fs, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    path::{Path, PathBuf},
+};
 
 /// A tenth of a core that the owner wants too. With less, a task would take long even to die.
 const NICENESS: i32 = 10;
@@ -53,7 +57,7 @@ const ABSENT: [c_long; 12] = [
 type Case = (c_long, Vec<(u8, SeccompCmpOp, i32)>);
 
 /// Binds this thread, and all that it starts.
-pub fn restrict(may_see_sockets: bool) -> io::Result<()> {
+pub fn restrict(may_see_sockets: bool, writable: &[PathBuf]) -> io::Result<()> {
     withhold_descriptors();
     // If memory runs out before the watchdog looks, the kernel chooses the task.
     fs::write("/proc/self/oom_score_adj", "1000")?;
@@ -68,7 +72,7 @@ pub fn restrict(may_see_sockets: bool) -> io::Result<()> {
     // Now no task can trace this process, or take its channel.
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
     if can_hide_folder() {
-        restrict_writing().map_err(io::Error::other)?;
+        restrict_writing(writable).map_err(io::Error::other)?;
     }
     let forbidden = forbidden(may_see_sockets && !can_guard_sockets());
     refuse(forbidden, libc::EPERM)
@@ -99,12 +103,13 @@ fn lower(resource: Resource, most: u64) -> io::Result<()> {
 }
 
 /// A read-only mount still lets a process write to its FIFOs, and connect to its sockets.
-fn restrict_writing() -> Result<(), RulesetError> {
+fn restrict_writing(writable: &[PathBuf]) -> Result<(), RulesetError> {
     let rights = AccessFs::from_write(ABI::V9);
     Ruleset::default()
         .handle_access(rights)?
         .create()?
         .add_rules(path_beneath_rules(WRITABLE, rights))?
+        .add_rules(path_beneath_rules(writable, rights))?
         .restrict_self()
         .map(drop)
 }

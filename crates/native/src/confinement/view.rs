@@ -63,21 +63,42 @@ const GPU_DEVICES: &str = "/dev/nvidia* /dev/dri/renderD* /dev/kfd /dev/dxg";
 const GPU_SETTINGS: &str = "\
     /etc/OpenCL /etc/vulkan /etc/glvnd /sys/bus /sys/class /sys/dev /sys/devices /sys/module";
 
+/// Programs probe these for the system's own files, so only what a job names in them is the owner's.
+const SHARED: [&str; 8] = [
+    "/tmp",
+    "/run",
+    "/var",
+    "/var/cache",
+    "/var/lib",
+    "/var/run",
+    "/var/tmp",
+    "/boot",
+];
+
 /// The folders of a cell's scratch, and their paths there.
 const SCRATCH: [(&str, &str); 3] = [("home", HOME), ("tmp", "/tmp"), ("shm", "/dev/shm")];
 
 const READ_ONLY: &str = "--ro-bind";
 const LINK: &str = "--symlink";
 const COVER: &str = "--tmpfs";
+const FOLDER: &str = "--dir";
 /// Bubblewrap takes 9,000 arguments, and reads the table of mounts again for each mount.
 const MOUNTS_MAX: usize = 2_000;
 
 /// One option of bubblewrap.
 struct Mount {
     option: &'static str,
-    /// `None` for an empty folder that covers another.
+    /// `None` for an empty folder.
     source: Option<PathBuf>,
     at: PathBuf,
+}
+
+/// What stands in a cell for a path of the task's owner, until the overlay is mounted there.
+pub enum MountPoint {
+    Folder,
+    File,
+    /// With this target. It needs no mount.
+    Link(PathBuf),
 }
 
 /// The mounts of one cell. A later one covers an earlier one.
@@ -136,17 +157,39 @@ impl View {
         }
     }
 
-    pub fn write(&mut self, source: &Path, at: &str) {
+    pub fn write(&mut self, source: &Path, at: impl AsRef<Path>) {
         self.add("--bind", source, at.as_ref());
     }
 
-    /// Shows a sent file or folder read-only, in place of whatever this device has at that path.
-    pub fn show_sent(&mut self, source: &Path, at: &Path) -> io::Result<()> {
+    pub fn add_folder(&mut self, at: impl AsRef<Path>) {
+        self.mounts.push(Mount {
+            option: FOLDER,
+            source: None,
+            at: at.as_ref().into(),
+        });
+    }
+
+    /// Whether the cell has nothing of this device's at a path, above it, or below it.
+    pub fn is_free(&self, path: &Path) -> bool {
+        let mut taken = self.mounts.iter().map(|it| &it.at).chain(self.links.keys());
+        !SHARED.iter().any(|shared| path == Path::new(shared))
+            && !taken.any(|place| is_in_the_way(place, path))
+    }
+
+    /// The outermost folder that can be the owner's, so that a task finds this path. The more it
+    /// covers, the more of the task's misses show.
+    pub fn root_for(&self, path: &Path) -> PathBuf {
+        let free = path.ancestors().filter(|above| self.is_free(above)).last();
+        free.unwrap_or(path).into()
+    }
+
+    /// Puts a mount point in place of whatever this device has at a path.
+    pub fn make_room(&mut self, at: &Path, point: &MountPoint) -> io::Result<()> {
         let refused = |why| {
             let text = format!("this device cannot show {at:?}, {why}: move it to another path");
             io::Error::new(io::ErrorKind::Unsupported, text)
         };
-        if holds_libraries(at) {
+        if !self.is_free(at) && holds_libraries(at) {
             return Err(refused("where it has libraries of its own"));
         }
         self.open_lent_link(at)?;
@@ -159,7 +202,11 @@ impl View {
         let is_replaced =
             |it: &Mount| it.at.starts_with(at) || (it.option == LINK && at.starts_with(&it.at));
         self.mounts.retain(|it| !is_replaced(it));
-        self.read(source, at);
+        match point {
+            MountPoint::Folder => self.add_folder(at),
+            MountPoint::File => self.read(Path::new("/dev/null"), at),
+            MountPoint::Link(target) => self.add(LINK, target, at),
+        }
         if self.mounts.len() > MOUNTS_MAX {
             return Err(refused("beside so many other files"));
         }
@@ -412,6 +459,11 @@ pub fn search_path(loan: &Loan) -> Vec<PathBuf> {
 /// Whether a loan with the GPU would show any device.
 pub fn has_gpu() -> bool {
     existing(GPU_DEVICES).next().is_some()
+}
+
+/// Whether a cell has temporary files of its own at this path, or nothing.
+pub fn is_scratch(path: &Path) -> bool {
+    !is_of_system(path) && SHARED.iter().any(|shared| path.starts_with(shared))
 }
 
 /// Whether every cell shows this path.

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `files` | each file and each list once, named by its hash |
 //! | `partial` | those that are arriving, or whose transfer has broken off |
+//! | `pieces` | parts of the files that tasks have fetched on demand |
 //! | `trees` | what tasks are shown: hard links to the files. No start relies on an earlier one |
 
 use super::{
@@ -11,6 +12,7 @@ use super::{
     exchange::Hello,
     fetching::{Fetch, Missing},
     hashes,
+    pieces::Pieces,
 };
 use crate::{
     files::{self, BLOCK_BYTES, Temporary},
@@ -39,6 +41,7 @@ use std::{
 
 const FILES: &str = "files";
 const PARTIAL: &str = "partial";
+const PIECES: &str = "pieces";
 const TREES: &str = "trees";
 /// The trees that stay although no task uses them.
 const IDLE_TREES_MAX: usize = 32;
@@ -53,7 +56,7 @@ const NOTED_BYTES_MIN: u64 = 64 << 20;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Part {
     pub list: Output,
-    /// The paths as its owner has named them, each with its place in the list.
+    /// The places at which the task finds something, each with its place in the list.
     pub places: BTreeMap<String, String>,
 }
 
@@ -65,6 +68,7 @@ pub struct Cache {
     /// The one that was used last is at the end.
     trees: Mutex<Vec<Tree>>,
     arriving: Mutex<Option<Arriving>>,
+    pub pieces: Pieces,
 }
 
 struct Tree {
@@ -85,7 +89,8 @@ struct Arriving {
 /// What it takes to make a tree.
 #[derive(Default)]
 struct Plan<'a> {
-    entries: BTreeMap<&'a String, &'a Entry>,
+    /// By their places in the tree, each with its place in the list.
+    entries: BTreeMap<String, (&'a String, &'a Entry)>,
     contents: BTreeSet<BlobId>,
     missing: Vec<Missing>,
     /// The bytes of folders, links and copies.
@@ -95,6 +100,7 @@ struct Plan<'a> {
 impl Cache {
     pub fn new(root: PathBuf, requester: PeerId) -> Self {
         Self {
+            pieces: Pieces::new(root.join(PIECES)),
             root,
             requester,
             turn: Mutex::default(),
@@ -135,11 +141,33 @@ impl Cache {
         Ok(trees)
     }
 
+    /// A list, without its files.
+    pub fn provide_list(
+        &self,
+        folders: &Folders,
+        list: Output,
+        limit: u64,
+        run: &Run,
+    ) -> Result<Arc<Folder>, Fault> {
+        if let Ok(list) = folders.read_list(&self.place_of(list.id)) {
+            return Ok(list);
+        }
+        let _turn = self.take_turn(&run.flags)?;
+        let room = Room {
+            folders,
+            limit,
+            held: 0,
+            run,
+        };
+        self.list(list, &mut Fetch::new(folders, self, list.id, run), &room)
+    }
+
     /// Removes everything.
     pub fn remove(&self) -> io::Result<()> {
         let mut is_prepared = self.turn.lock();
         *is_prepared = false;
         self.trees.lock().clear();
+        self.pieces.clear()?;
         files::remove(&self.root)
     }
 
@@ -263,7 +291,7 @@ impl Cache {
         }
         fetch.get(std::mem::take(&mut plan.missing))?;
         let folder = Arc::new(Temporary::new_in(&self.root.join(TREES))?);
-        for (path, entry) in &plan.entries {
+        for (path, (_, entry)) in &plan.entries {
             self.add(folder.path(), path.as_ref(), entry)?;
         }
         self.trees.lock().push(Tree {
@@ -309,7 +337,10 @@ impl Cache {
     }
 
     fn plan<'a>(&self, list: &'a Folder, part: &Part) -> Plan<'a> {
-        let entries = part.places.values().flat_map(|place| list.within(place));
+        let entries = part.places.iter().flat_map(|(at, place)| {
+            let moved = move |path: &str| format!("{at}{}", &path[place.len()..]);
+            list.within(place).map(move |entry| (moved(entry.0), entry))
+        });
         let mut plan = Plan {
             entries: entries.collect(),
             contents: BTreeSet::from([part.list.id]),
@@ -317,8 +348,8 @@ impl Cache {
         };
         let mut folders = BTreeSet::new();
         let mut stored = BTreeMap::new();
-        for (&path, &entry) in &plan.entries {
-            folders.extend(path.match_indices('/').map(|(end, _)| &path[..end]));
+        for (at, &(path, entry)) in &plan.entries {
+            folders.extend(at.match_indices('/').map(|(end, _)| &at[..end]));
             let file = match entry {
                 Entry::File(file) if file.content.len > 0 => file,
                 _ => {
@@ -446,11 +477,16 @@ impl Cache {
 
     pub fn used(&self) -> io::Result<u64> {
         let trees: u64 = self.trees.lock().iter().map(|tree| tree.bytes).sum();
-        Ok(trees + files::size(&self.root.join(FILES))? + files::size(&self.root.join(PARTIAL))?)
+        let files = files::size(&self.root.join(FILES))? + files::size(&self.root.join(PARTIAL))?;
+        Ok(trees + files + self.pieces.bytes())
     }
 
     /// Removes what was used least recently, until so many bytes are free or nothing is left.
     fn evict(&self, mut bytes: u64, wanted: &BTreeSet<BlobId>) -> io::Result<()> {
+        if bytes > 0 {
+            bytes = bytes.saturating_sub(self.pieces.bytes());
+            self.pieces.clear()?;
+        }
         while bytes > 0 {
             let mut unused = Vec::new();
             for name in [FILES, PARTIAL] {

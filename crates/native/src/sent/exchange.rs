@@ -1,11 +1,15 @@
 //! What two devices say to each other to move sent files. specs/protocol/sent.md §3.
 //!
 //! The asker sends a [`Hello`], and gets a [`Welcome`]. Then it sends batches of [`Wish`]es, and
-//! gets each file as [`Frame`]s.
+//! gets each file as [`Frame`]s. Or its hello announces one [`Question`], which gets an [`Answer`].
 
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, Hash, PeerId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::io::{self, Read, Write};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Read, Write},
+    time::Duration,
+};
 
 /// The name and version of the protocol.
 pub const PROTOCOL: &str = "folders";
@@ -13,7 +17,11 @@ pub const PROTOCOL: &str = "folders";
 pub const PIECE_BYTES: usize = 256 << 10;
 /// The wishes in one batch. With the longest paths, they still fit into a message.
 pub const WISHES_MAX: usize = 1024;
+/// The bytes of a file that one question asks for.
+pub const READ_BYTES_MAX: usize = 4 << 20;
 const MESSAGE_BYTES_MAX: u32 = 8 << 20;
+/// Enough for a folder with 200,000 entries.
+pub const ANSWER_BYTES_MAX: u32 = 64 << 20;
 
 /// A stream to another device. It fails if that makes no progress for a while.
 pub trait Connection: Read + Write + Send {}
@@ -32,6 +40,67 @@ pub struct Hello {
     pub list: BlobId,
     /// From the owner's welcome. `None` asks for one.
     pub turn: Option<u64>,
+    /// Whether a [`Question`] follows. Then `list` is the id of a job's grant.
+    pub has_question: bool,
+}
+
+/// What a running task needs to know of its owner's files. A place is an absolute path without the
+/// first `/`.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Question {
+    List(String),
+    Read {
+        place: String,
+        version: Hash,
+        offset: u64,
+        len: usize,
+    },
+    /// Does the owner have any of these?
+    Misses(Vec<Sought>),
+}
+
+/// What a task has looked for outside of the sent folders.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Sought {
+    pub place: String,
+    /// If it has listed a folder: the names that it has seen.
+    pub seen: Option<BTreeSet<String>>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Answer {
+    Entries(BTreeMap<String, Found>),
+    /// They follow the message, and are as many as were asked for.
+    Bytes(#[serde(skip)] Vec<u8>),
+    /// The position of the first thing sought that the owner has.
+    Miss(Option<usize>),
+    /// The file or folder is no longer the listed one.
+    Changed,
+    Refused,
+}
+
+/// An entry of a folder.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Found {
+    pub kind: Kind,
+    pub len: u64,
+    pub mode: u32,
+    pub modified: Duration,
+}
+
+/// A file or a link has `None` if its content is withheld.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    Folder,
+    File(Option<Version>),
+    Link(Option<String>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    pub id: Hash,
+    /// A file that was just written could change again and keep its id.
+    pub is_settled: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -64,7 +133,11 @@ pub fn send(to: &mut dyn Connection, message: &impl Serialize) -> io::Result<()>
 }
 
 pub fn receive<T: DeserializeOwned>(from: &mut dyn Connection) -> io::Result<T> {
-    let len = read_number(from)?.min(MESSAGE_BYTES_MAX);
+    receive_up_to(from, MESSAGE_BYTES_MAX)
+}
+
+pub fn receive_up_to<T: DeserializeOwned>(from: &mut dyn Connection, most: u32) -> io::Result<T> {
+    let len = read_number(from)?.min(most);
     let mut text = Vec::new();
     from.take(len.into()).read_to_end(&mut text)?;
     Ok(serde_json::from_slice(&text)?)

@@ -25,8 +25,8 @@ const TRIAL: Duration = Duration::from_secs(5);
 /// A source that gives so many bytes in that time is compared with nobody.
 const FAST_BYTES: u64 = 100 << 20;
 /// How long a task waits for an owner that gives nothing. Its laptop may be changing networks.
-const ABSENCE_MAX: Duration = Duration::from_secs(120);
-const RETRY_AFTER: Duration = Duration::from_secs(2);
+pub const ABSENCE_MAX: Duration = Duration::from_secs(120);
+pub const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// A file that the cache lacks, with one of its paths in the list.
 pub type Missing = (String, File);
@@ -55,6 +55,7 @@ impl<'a> Fetch<'a> {
             owner: cache.requester(),
             list,
             turn: None,
+            has_question: false,
         };
         Self {
             folders,

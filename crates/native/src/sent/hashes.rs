@@ -17,7 +17,7 @@ const KNOWN_MAX: usize = 300_000;
 /// The hashes of smaller files are not worth a line on the disk.
 const SAVED_BYTES_MIN: u64 = 1 << 20;
 /// For so long, a file can change again and keep its times, because their clock is coarse.
-const SETTLED_AFTER_MS: i64 = 2_000;
+pub const SETTLED_AFTER_MS: i64 = 2_000;
 /// How programs and libraries begin: in ELF, and in Mach-O.
 const PROGRAMS: [&[u8; 4]; 2] = [b"\x7fELF", b"\xcf\xfa\xed\xfe"];
 

@@ -1,6 +1,9 @@
 //! Lists what this device has at the paths that a job sends. specs/protocol/sent.md §1.
 
-use super::Folders;
+use super::{
+    Folders,
+    layout::{self, Layout},
+};
 use crate::files;
 use pocketmesh_inputs::walk::{Links, Walk, is_hidden, is_whole};
 use pocketmesh_io::{
@@ -11,7 +14,7 @@ use pocketmesh_types::{
     Folder, Native, Output, Sent,
     folder::{self, Entry, File, is_within},
     limits,
-    native::Software,
+    native::{Software, plain_path},
     placeholder::{Row, fill_columns},
 };
 use std::{
@@ -34,11 +37,15 @@ const SYSTEM: [&str; 7] = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc", "/
 /// The walk ends here. No list could hold so many.
 const ENTRIES_MAX: usize = (limits::FOLDER_LIST_BYTES_MAX / 128) as usize;
 
+/// A larger folder is fetched on demand, because its tasks may read little of it. *Guess*.
+pub const AHEAD_BYTES_MAX: u64 = 256 << 20;
+const AHEAD_ENTRIES_MAX: usize = 20_000;
+
 /// The state of one indexing.
 struct Index<'a> {
     folders: &'a Folders,
     native: &'a Native,
-    is_data_folder: fn(&Path) -> bool,
+    layout: Layout,
     entries: BTreeMap<String, Entry>,
     has_programs: bool,
     /// All places so far, of all lists.
@@ -52,18 +59,28 @@ struct Index<'a> {
 }
 
 impl Folders {
-    /// Reads the paths of `native.sent` for the tasks with these `rows`, and keeps their lists for
-    /// workers. No peer's data folder is sent, because it has keys. An error says what to do.
+    /// Reads the paths of `native.sent` for the tasks with these `rows` and variables, keeps their
+    /// lists for workers, and puts those into the job. No peer's data folder is sent, because it has
+    /// keys. An error says what to do.
     pub fn index(
         &self,
-        native: &Native,
+        native: &mut Native,
         rows: &[Row],
-        is_data_folder: fn(&Path) -> bool,
-    ) -> Result<Vec<Sent>, String> {
+        env: &[(String, String)],
+    ) -> Result<(), String> {
+        native.layout = None;
+        if native.sent.is_empty() {
+            return Ok(());
+        }
+        let real = fs::canonicalize(&native.working_folder).ok();
+        if let Some(real) = real.and_then(|real| real.into_string().ok()) {
+            native.working_folder = real;
+        }
+        layout::working_place(native)?;
         let mut index = Index {
             folders: self,
             native,
-            is_data_folder,
+            layout: Layout::default(),
             entries: BTreeMap::new(),
             has_programs: false,
             places: BTreeSet::new(),
@@ -74,14 +91,26 @@ impl Folders {
         let no_rows = [Row::new()];
         let rows = if rows.is_empty() { &no_rows } else { rows };
         index.read_names(rows)?;
+        let sent = index.list_all(rows)?;
+        index.check_links()?;
+        let layout = index.keep_layout(rows, env)?;
+        native.sent = sent;
+        native.layout = Some(layout);
+        Ok(())
+    }
+}
+
+impl Index<'_> {
+    fn list_all(&mut self, rows: &[Row]) -> Result<Vec<Sent>, String> {
         let mut paths = Vec::new();
         let mut sent = Vec::new();
+        let native = self.native;
         for named in &native.sent {
             match named.alias.clone().filter(|_| !named.paths.is_empty()) {
                 None => paths.extend_from_slice(&named.paths),
                 alias => sent.push(Sent {
                     alias,
-                    ..index.list(named.paths.clone(), rows)?
+                    ..self.list(named.paths.clone(), rows)?
                 }),
             }
         }
@@ -93,36 +122,105 @@ impl Folders {
                 continue;
             }
             let is_common = rows.iter().all(|row| fill_columns(&path, row) == path);
-            let folder = is_common.then(|| index.locate(&path)).transpose()?;
+            let folder = is_common.then(|| self.locate(&path)).transpose()?;
             // A folder has a list of its own, so that workers reuse its tree for the next job.
             if let Some(folder) = folder.filter(|it| it.is_dir()) {
                 paths.extend(interpreters_of(&folder));
-                sent.push(Sent {
-                    software: software_in(&folder),
-                    ..index.list(vec![path], &no_rows)?
-                });
+                sent.push(self.list_folder(path, &folder)?);
             } else {
                 others.push(path);
             }
         }
         if !others.is_empty() {
-            sent.push(index.list(others, rows)?);
+            sent.push(self.list(others, rows)?);
         }
-        index.check_links()?;
         Ok(sent)
     }
-}
 
-impl Index<'_> {
-    fn locate(&self, path: &str) -> Result<PathBuf, String> {
+    /// Lists a folder that all tasks get, or grants it on demand.
+    fn list_folder(&mut self, path: String, at: &Path) -> Result<Sent, String> {
+        let software = software_in(at);
+        // The working folder also has the results, so it changes while tasks start.
+        let is_on_demand = Path::new(&self.native.working_folder).starts_with(at)
+            || (software.is_none() && is_large(at, is_whole(path.as_ref())));
+        // No link is followed on demand, so one that stands for its target needs a list.
+        if !is_on_demand || !at.canonicalize().is_ok_and(|real| real == at) {
+            let sent = self.list(vec![path], &[Row::new()])?;
+            return Ok(Sent { software, ..sent });
+        }
+        self.admit(&path, at)?;
+        Ok(Sent {
+            paths: vec![path],
+            software,
+            on_demand: at.to_str().and_then(plain_path),
+            ..Sent::default()
+        })
+    }
+
+    /// Completes the layout, and writes its list.
+    fn keep_layout(mut self, rows: &[Row], env: &[(String, String)]) -> Result<Output, String> {
+        let native = self.native;
+        let returns = rows.iter().flat_map(|row| native.returns_of(row)).flatten();
+        let places = returns.flat_map(|path| native.place_of(&path));
+        let ways = places.filter_map(|place| {
+            let path = Path::new("/").join(&place);
+            let is_linked_folder = path.is_symlink() && path.is_dir();
+            let parent = place.rsplit_once('/')?.0.to_owned();
+            Some(if is_linked_folder { place } else { parent })
+        });
+        // A search for a command then misses only a command that the owner has.
+        let search_path = env.iter().filter(|(name, _)| name == "PATH");
+        let folders = search_path.flat_map(|(_, folders)| folders.split(':'));
+        let folders = folders.flat_map(|folder| native.place_of(folder));
+        for place in BTreeSet::from_iter(ways.chain(folders)) {
+            self.layout.follow(native, &place);
+        }
+        self.layout.add_top_folders(native);
+        // Without its hidden files, software works as well, and the list stays short.
+        let is_in_software = |path: &Path| {
+            let mut named = path.ancestors().filter(|it| self.places.contains(*it));
+            named.any(|folder| software_in(folder).is_some())
+        };
+        for hidden in self.left_out.iter().filter(|path| !is_in_software(path)) {
+            self.layout.withhold(hidden);
+        }
+        let entries = std::mem::take(&mut self.layout).into_entries();
+        self.keep(entries)
+            .map_err(|error| refusal(&native.working_folder, error))
+    }
+
+    /// Where the content of a path lies for a task.
+    fn locate(&mut self, path: &str) -> Result<PathBuf, String> {
         let place = self.native.place_of(path).map_err(|it| it.to_string())?;
-        Ok(Path::new("/").join(place))
+        let real = Path::new("/").join(self.layout.follow(self.native, &place));
+        self.places.insert(Path::new("/").join(place));
+        Ok(real)
+    }
+
+    /// Fails unless what the owner has named `path` may be sent.
+    fn admit(&mut self, path: &str, at: &Path) -> Result<(), String> {
+        let real = at.canonicalize().map_err(|error| refusal(path, error))?;
+        let home = env::home_dir().and_then(|home| home.canonicalize().ok());
+        if real.ancestors().any(self.folders.is_data_folder) {
+            return Err(refusal(
+                path,
+                "it is in a peer's private data folder; leave it out",
+            ));
+        } else if home.is_some_and(|home| home.starts_with(&real)) {
+            return Err(refusal(
+                path,
+                "it holds your private files; name a folder inside it",
+            ));
+        }
+        self.places.insert(at.into());
+        Ok(())
     }
 
     /// Notes the hidden files that the job names. Fails if a path has an empty cell, with which
     /// `reads/{sample}` would send all of `reads`.
     fn read_names(&mut self, rows: &[Row]) -> Result<(), String> {
-        for path in self.native.sent.iter().flat_map(|sent| &sent.paths) {
+        let native = self.native;
+        for path in native.sent.iter().flat_map(|sent| &sent.paths) {
             for (number, row) in (1..).zip(rows) {
                 let mut filled_cells = row.clone();
                 filled_cells.retain(|_, cell| !cell.trim().is_empty());
@@ -169,27 +267,15 @@ impl Index<'_> {
             bytes: most,
             platform: std::mem::take(&mut self.has_programs).then(|| PLATFORM.clone()),
             software: None,
+            on_demand: None,
         })
     }
 
     /// Adds what is at a path that the owner has named, also through links. Returns its bytes.
     fn add_named(&mut self, path: &str) -> Result<u64, String> {
         let at = self.locate(path)?;
-        let real = at.canonicalize().map_err(|error| refusal(path, error))?;
-        let home = env::home_dir().and_then(|home| home.canonicalize().ok());
-        if real.ancestors().any(self.is_data_folder) {
-            return Err(refusal(
-                path,
-                "it is in a peer's private data folder; leave it out",
-            ));
-        } else if home.is_some_and(|home| home.starts_with(&real)) {
-            return Err(refusal(
-                path,
-                "it holds your private files; name a folder inside it",
-            ));
-        }
-        let about = real.metadata().map_err(|error| refusal(path, error))?;
-        self.places.insert(at.clone());
+        self.admit(path, &at)?;
+        let about = at.metadata().map_err(|error| refusal(path, error))?;
         let content = self
             .add(&at, &about)
             .map_err(|error| refusal(path, error))?;
@@ -211,7 +297,9 @@ impl Index<'_> {
                 Err(error) => return Err(refusal(&error.path.to_string_lossy(), error.cause)),
             };
             let at = entry.path();
-            if entry.file_type().is_dir() && (is_partial_result(at) || (self.is_data_folder)(at)) {
+            if entry.file_type().is_dir()
+                && (is_partial_result(at) || (self.folders.is_data_folder)(at))
+            {
                 walk.skip_folder();
                 continue;
             }
@@ -304,6 +392,21 @@ impl Index<'_> {
             )),
         }
     }
+}
+
+/// Whether a folder has too much to travel ahead.
+fn is_large(folder: &Path, with_hidden: bool) -> bool {
+    let root = if with_hidden {
+        folder.join(".")
+    } else {
+        folder.into()
+    };
+    let mut bytes = 0;
+    let entries = Walk::new(&root, Links::Keep).flatten();
+    entries.enumerate().any(|(count, entry)| {
+        bytes += entry.metadata().map_or(0, |about| about.len());
+        bytes > AHEAD_BYTES_MAX || count == AHEAD_ENTRIES_MAX
+    })
 }
 
 /// Whether a listed folder has a hidden entry that is not in the list.

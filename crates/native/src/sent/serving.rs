@@ -2,15 +2,16 @@
 //! cache. specs/protocol/sent.md §3.
 
 use super::{
-    Folders,
+    Folders, Leases,
     cache::Cache,
-    exchange::{self, Connection, Frame, Hello, PIECE_BYTES, Welcome, Wish},
+    exchange::{self, Answer, Connection, Frame, Hello, PIECE_BYTES, Welcome, Wish},
+    grant::Grant,
     index,
 };
 use crate::process::TICK;
-use pocketmesh_types::{BlobId, Folder, PeerId, folder::Entry};
+use pocketmesh_types::{BlobId, Folder, Native, PeerId, folder::Entry};
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::VecDeque,
     fs::File,
     io::{self, Read, Seek, SeekFrom},
     path::Path,
@@ -45,17 +46,21 @@ impl Askers {
 }
 
 impl Folders {
-    /// Answers a stream until it ends. Of our own lists, the asker gets only those `of_its_jobs`.
+    /// Answers a stream until it ends. Of our own lists, the asker gets only those of its `leases`.
     /// For one of another requester, it suffices that it knows the id, which only leases reveal.
     pub fn serve(
         &self,
         stream: &mut dyn Connection,
         asker: PeerId,
-        of_its_jobs: &BTreeSet<BlobId>,
+        leases: &Leases,
     ) -> io::Result<()> {
         let hello: Hello = exchange::receive(stream)?;
-        if hello.owner == self.me && of_its_jobs.contains(&hello.list) {
-            self.serve_own(stream, asker, hello)
+        let names_list = |job: &Native| super::lists_of(job).any(|list| list == hello.list);
+        let is_leased = || leases.lock().values().any(names_list);
+        if hello.has_question {
+            self.serve_question(stream, hello, leases)
+        } else if hello.owner == self.me && is_leased() {
+            self.serve_own(stream, asker, hello, &is_leased)
         } else if super::cache_of(&self.dir, &hello.owner).exists() {
             self.serve_cached(stream, &self.cache(hello.owner), hello)
         } else {
@@ -63,11 +68,34 @@ impl Folders {
         }
     }
 
+    fn serve_question(
+        &self,
+        stream: &mut dyn Connection,
+        hello: Hello,
+        leases: &Leases,
+    ) -> io::Result<()> {
+        let granted = || {
+            let mut grants = Vec::from_iter(leases.lock().values().map(Grant::of)).into_iter();
+            let grant = grants.find(|grant| grant.id() == hello.list);
+            grant.ok_or(io::ErrorKind::PermissionDenied)
+        };
+        granted()?;
+        let question = exchange::receive(stream)?;
+        // The asker may have held its question back until the lease had ended.
+        let answer = self.answer(&granted()?, &question)?;
+        exchange::send(stream, &answer)?;
+        if let Answer::Bytes(bytes) = answer {
+            stream.write_all(&bytes)?;
+        }
+        stream.flush()
+    }
+
     fn serve_own(
         &self,
         stream: &mut dyn Connection,
         asker: PeerId,
         hello: Hello,
+        is_leased: &dyn Fn() -> bool,
     ) -> io::Result<()> {
         let place = self.own_list(hello.list);
         let list = self.read_list(&place)?;
@@ -91,8 +119,12 @@ impl Folders {
                 Err(_) => return Ok(()),
             };
             file.seek(SeekFrom::Start(*offset))?;
-            while send_piece(stream, &mut file, buffer)? > 0 {}
-            Ok(())
+            while is_leased() {
+                if send_piece(stream, &mut file, buffer)? == 0 {
+                    return Ok(());
+                }
+            }
+            Err(io::ErrorKind::PermissionDenied.into())
         })
     }
 

@@ -4,11 +4,11 @@ use parking_lot::Mutex;
 use pocketmesh_native::{
     Blobs, Ended, Lane, Runner, Setup, Task,
     loans::Loan,
-    sent::{Connection, Folders, Peers},
+    sent::{Connection, Folders, Leases, Peers},
 };
 use pocketmesh_types::{BlobId, Exit, Folder, JobId, Native, Output, PeerId, TaskIndex, TaskInput};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     env, fs,
     io::{self, Cursor, Read, Write},
     os::unix::net::UnixStream,
@@ -63,8 +63,10 @@ impl Blobs for Memory {
 #[derive(Default)]
 pub struct Network {
     devices: Mutex<BTreeMap<PeerId, Weak<Folders>>>,
-    /// The lists of all jobs.
-    pub lists: Mutex<BTreeSet<BlobId>>,
+    /// Every device has a lease for each of these jobs.
+    pub leases: Leases,
+    /// While a test holds it, no device sends a long message.
+    pub outage: Mutex<()>,
     /// The bytes that each device has served.
     pub served: Mutex<BTreeMap<PeerId, u64>>,
 }
@@ -81,8 +83,8 @@ impl Peers for Port {
         let folders = folders.ok_or(io::ErrorKind::NotConnected)?;
         let (ours, theirs) = UnixStream::pair()?;
         let mut theirs = Counted(theirs, Self(Arc::clone(&self.0), peer));
-        let (asker, lists) = (self.1, self.0.lists.lock().clone());
-        thread::spawn(move || folders.serve(&mut theirs, asker, &lists));
+        let (network, asker) = (Arc::clone(&self.0), self.1);
+        thread::spawn(move || folders.serve(&mut theirs, asker, &network.leases));
         Ok(Box::new(ours))
     }
 }
@@ -97,6 +99,9 @@ impl Write for Counted {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Port(network, peer) = &self.1;
         *network.served.lock().entry(*peer).or_default() += bytes.len() as u64;
+        if bytes.len() > 64 << 10 {
+            drop(network.outage.lock());
+        }
         self.0.write_all(bytes).map(|()| bytes.len())
     }
 
@@ -126,9 +131,16 @@ impl Device {
         fs::create_dir_all(&dir).unwrap();
         let (report, done) = sync_channel(8);
         let port = Port(Arc::clone(network), id);
-        let runner = Runner::new(&dir, id, Memory, port, move |id, ended| {
-            let _ = report.send((id, ended));
-        });
+        let runner = Runner::new(
+            &dir,
+            id,
+            Memory,
+            port,
+            |path| path.ends_with("lent/data"),
+            move |id, ended| {
+                let _ = report.send((id, ended));
+            },
+        );
         runner.set_cores(Lane::Members, 2);
         network
             .devices

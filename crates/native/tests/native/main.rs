@@ -11,6 +11,7 @@ mod checkpoints;
 mod confinement;
 mod device;
 mod limits;
+mod mount;
 mod packages;
 mod sent;
 
@@ -62,11 +63,19 @@ fn main() -> ExitCode {
         limits::a_missing_command_sends_the_task_elsewhere,
         limits::a_task_occupies_its_cores,
         limits::signals_reach_a_process_in_another_session,
+        mount::a_task_sees_what_a_local_run_sees,
+        mount::only_what_a_task_reads_crosses_the_line_and_only_once,
+        mount::a_miss_fails_the_task_whatever_its_exit_code,
+        mount::an_editable_install_names_the_folder_that_it_lacks,
+        mount::a_change_returns_or_fails_the_task,
+        mount::a_failed_fetch_leaves_no_result_and_no_process,
+        mount::a_resident_process_returns_the_files_of_each_task,
+        mount::a_lender_gets_only_what_is_granted_and_only_during_its_lease,
         packages::a_package_is_read_only_and_never_has_the_network,
         packages::a_cache_is_dropped_only_after_an_interrupted_installation,
         packages::an_interpreter_is_dropped_only_after_an_interrupted_download,
         packages::a_requirement_names_only_a_package,
-        sent::a_folder_arrives_whole_and_read_only_at_its_own_path,
+        sent::a_folder_arrives_whole_at_its_own_path,
         sent::a_relative_path_is_no_link_and_a_returned_one_is_a_copy,
         sent::a_second_job_sends_only_what_has_changed_and_lenders_share,
         sent::no_link_and_no_path_shows_a_file_of_the_lender,
@@ -95,7 +104,8 @@ fn run_isolated() -> ExitCode {
         .expect("these tests need `uv` on the PATH: run them with `just e2e native`");
     fs::copy(uv, home.join("uv")).unwrap();
 
-    let mut command = Command::new("unshare");
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/with-fuse"));
+    command.arg("unshare");
     if !is_root() {
         command.args(["--map-current-user", "--keep-caps"]);
     }

@@ -1,8 +1,8 @@
 //! The folders that a borrower sends, and the files that return. specs/protocol/sent.md.
 
 use crate::device::{Device, Memory, Network};
-use pocketmesh_native::{Blobs, Task, loans::Loan};
-use pocketmesh_types::{BlobId, JobId, Native, Output, Sent};
+use pocketmesh_native::{Blobs, Task, loans::Loan, sent::lists_of};
+use pocketmesh_types::{BlobId, Hash, JobId, Native, Output, Sent};
 use std::{
     env, fs,
     path::{Path, PathBuf},
@@ -11,15 +11,15 @@ use std::{
 };
 
 /// ana borrows from ben.
-struct Lab {
-    network: Arc<Network>,
-    ana: Device,
-    ben: Device,
+pub struct Lab {
+    pub network: Arc<Network>,
+    pub ana: Device,
+    pub ben: Device,
 }
 
 impl Lab {
     /// A line of the shell makes ana's files.
-    fn new(line: &str) -> Self {
+    pub fn new(line: &str) -> Self {
         let network = Arc::default();
         let [ana, ben] =
             [1, 2].map(|number| Device::in_network(&network, number, &env::temp_dir()));
@@ -28,8 +28,23 @@ impl Lab {
     }
 
     /// A task of ana's for ben, which sends these paths.
-    fn task(&self, paths: &[&str], line: &str) -> Task {
+    pub fn task(&self, paths: &[&str], line: &str) -> Task {
         self.task_of(&self.ana, paths, line)
+    }
+
+    /// The same, which returns these paths.
+    pub fn returning(&self, paths: &[&str], returns: &[&str], line: &str) -> Task {
+        let mut task = self.task(paths, line);
+        task.setup.native.returns = returns.iter().map(|&path| path.into()).collect();
+        let folders = self.ana.runner.folders();
+        folders.index(&mut task.setup.native, &[], &[]).unwrap();
+        self.lease(&task.setup.native);
+        task
+    }
+
+    fn lease(&self, native: &Native) {
+        let id = JobId(Hash::of(format!("{native:?}").as_bytes()));
+        self.network.leases.lock().insert(id, native.clone());
     }
 
     fn task_of(&self, owner: &Device, paths: &[&str], line: &str) -> Task {
@@ -41,13 +56,11 @@ impl Lab {
             }],
             ..Native::default()
         };
-        let indexed = owner.runner.folders().index(&native, &[], |_| false);
-        native.sent = indexed.unwrap();
-        let lists = native.sent.iter().map(|sent| sent.list.id);
-        self.network.lists.lock().extend(lists);
+        owner.runner.folders().index(&mut native, &[], &[]).unwrap();
+        self.lease(&native);
         // `$ROOT` is the owner's folder.
         let mut task = owner.task(line, Some(Loan::default()));
-        task.job = JobId(pocketmesh_types::Hash::of(line.as_bytes()));
+        task.job = JobId(Hash::of(line.as_bytes()));
         task.setup.requester = owner.id;
         task.setup.native = native;
         task.folder_bytes_max = u64::MAX;
@@ -62,18 +75,18 @@ impl Lab {
         let text = forge(fs::read_to_string(place(sent.list.id)).unwrap());
         sent.list = Output::of(text.as_bytes());
         fs::write(place(sent.list.id), text).unwrap();
-        self.network.lists.lock().insert(sent.list.id);
+        self.lease(&task.setup.native);
         task
     }
 
     /// The bytes that a device has served since the last call.
-    fn served_by(&self, device: &Device) -> u64 {
+    pub fn served_by(&self, device: &Device) -> u64 {
         self.network.served.lock().remove(&device.id).unwrap_or(0)
     }
 }
 
 /// Runs a line in the folder of a device, as its owner.
-fn shell(device: &Device, line: &str) -> String {
+pub fn shell(device: &Device, line: &str) -> String {
     let mut command = Command::new("sh");
     let output = command.args(["-ec", line]).current_dir(device.path(""));
     let output = output.output().unwrap();
@@ -85,7 +98,7 @@ fn cache_of(lender: &Device, borrower: &Device) -> PathBuf {
     lender.path(&format!("lent/data/native/received/{}", borrower.id))
 }
 
-pub fn a_folder_arrives_whole_and_read_only_at_its_own_path() {
+pub fn a_folder_arrives_whole_at_its_own_path() {
     let lab = Lab::new(
         "mkdir -p env/bin env/empty env/many; cd env; echo 'echo ran' >bin/tool; chmod 750 bin/tool
          ln -s bin/tool link; ln -s $PWD/bin absolute; echo secret >'a b'; chmod 600 'a b'
@@ -96,14 +109,6 @@ pub fn a_folder_arrives_whole_and_read_only_at_its_own_path() {
     let line = format!("cd $ROOT && {look} && ./link && absolute/tool");
     let there = lab.ben.run(lab.task(&["env"], &line)).unwrap();
     assert_eq!(there, shell(&lab.ana, look) + "ran\nran\n");
-    for write in [
-        "touch env/new",
-        "echo >>env/large",
-        "chmod 777 env/large",
-        "rm env/link",
-    ] {
-        lab.ben.run(lab.task(&["env"], write)).expect_err(write);
-    }
     lab.ben
         .run(lab.task(&["env"], "ls $ROOT/lent"))
         .unwrap_err();
@@ -127,8 +132,11 @@ pub fn a_relative_path_is_no_link_and_a_returned_one_is_a_copy() {
         ("db", "db/a", "db/a"),
         ("db/in", "db", "db/in/b"),
     ] {
-        let mut task = lab.task(&[sent], &format!("echo 2 >>{file}; cat {file}"));
-        task.setup.native.returns = vec![returned.into()];
+        let task = lab.returning(
+            &[sent],
+            &[returned],
+            &format!("echo 2 >>{file}; cat {file}"),
+        );
         assert_eq!(lab.ben.run(task).unwrap(), "1\n2\n", "{sent} {returned}");
     }
 }
@@ -177,7 +185,7 @@ pub fn no_link_and_no_path_shows_a_file_of_the_lender() {
     for link in [below(&ours.join("data")), below(&ours)] {
         let list = format!("pocketmesh folder 1\n{link}\tlink\t{}\n", theirs.display());
         let task = lab.forged("data", "cat data/private", |_| list.clone());
-        lab.ben.assert_fails(task, "not among the sent files");
+        assert!(lab.ben.run(task).unwrap_err().contains("No such file"));
     }
 
     // The borrower has a folder at the same path as one that is lent.
@@ -221,14 +229,15 @@ pub fn a_borrower_reaches_no_other_borrowers_cache() {
     let eve = Device::in_network(&lab.network, 3, &env::temp_dir());
     shell(&eve, "echo 12345678 >own");
     let cache = cache_of(&lab.ben, &lab.ana);
-    let line = format!("grep -rsI patients /pocketmesh {} $ROOT", cache.display());
+    let line = format!("grep -rsI patients /pocketmesh {} own", cache.display());
     let mut search = lab.task_of(&eve, &["own"], &line);
     search.setup.confinement = Some(lab.ben.loan());
     assert_eq!(lab.ben.run(search).unwrap_err(), "");
 
     // She knows the list, and so the hash of the file, but cannot deliver it.
-    let list = format!("lent/data/native/sent/{}", sent.sent[0].list.id);
-    fs::copy(lab.ana.path(&list), eve.path(&list)).unwrap();
+    for list in lists_of(&sent).map(|list| format!("lent/data/native/sent/{list}")) {
+        fs::copy(lab.ana.path(&list), eve.path(&list)).unwrap();
+    }
     fs::remove_file(lab.ana.path("table")).unwrap();
     let mut theft = lab.task_of(&eve, &["own"], "cat table");
     theft.setup.native = sent;
@@ -279,6 +288,7 @@ pub fn the_owners_device_neither_changes_nor_mixes_its_files() {
         lab.ana.run(lab.task(&["raw"], write)).expect_err(write);
     }
     let task = lab.task(&["raw"], "cat raw/a");
+    lab.ana.runner.folders().clear_cache(lab.ana.id).unwrap();
     assert_eq!(shell(&lab.ana, "cat raw/a; echo new >raw/a"), "old\n");
     lab.ana.assert_fails(task, "has changed or gone");
 }
@@ -303,8 +313,7 @@ pub fn returned_links_are_never_followed() {
             "result",
         ),
     ] {
-        let mut task = lab.task(&["nothing"], &line);
-        task.setup.native.returns = vec![returned.into()];
+        let task = lab.returning(&["nothing"], &[returned], &line);
         let files = lab.ben.end_of(task).unwrap().outcome.files;
         let files = Memory.folder(files).unwrap();
         assert_eq!(files.bytes(), 0, "{line}");

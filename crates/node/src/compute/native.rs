@@ -6,7 +6,7 @@ use super::sent::FolderStreams;
 use crate::{
     admission::Admitted,
     blobs::{Exchange, trees},
-    home::{CARDS, MEMORY, Size},
+    home::{CARDS, Home, MEMORY, Size},
     shortage::Shortage,
 };
 use pocketmesh_blobs::{Durability, Store};
@@ -72,7 +72,14 @@ impl NativeRuns {
             namer: Namer::default(),
             quota: Arc::clone(&quota),
         };
-        let runner = Runner::new(dir, me, blobs, streams.clone(), on_done);
+        let runner = Runner::new(
+            dir,
+            me,
+            blobs,
+            streams.clone(),
+            Home::is_data_folder,
+            on_done,
+        );
         runner.set_cards(CARDS.clone());
         let runs = Self {
             me,
@@ -104,6 +111,11 @@ impl NativeRuns {
     pub fn accept(&self, stream: Admitted, peer: &Peer) {
         self.streams
             .accept(stream, Arc::clone(self.runner.folders()), peer);
+    }
+
+    /// Call this after each event: a worker gets nothing once its lease has ended.
+    pub fn follow_leases(&self, peer: &Peer) {
+        self.streams.follow_leases(peer);
     }
 
     /// Without a `loan`, a confined task gets only the system's programs.

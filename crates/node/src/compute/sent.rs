@@ -6,19 +6,20 @@
 use super::parts::InputReader;
 use crate::{admission::Admitted, blobs::Exchange, shortage::outlast};
 use futures::{AsyncReadExt, AsyncWriteExt};
+use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
 use pocketmesh_io::STALL_TIMEOUT;
-use pocketmesh_native::sent::{Connection, Folders, PROTOCOL, Peers};
+use pocketmesh_native::sent::{self, Connection, Folders, Leases, PROTOCOL, Peers};
 use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::{
-    BlobId, JobSpec, PeerId,
+    BlobId, JobId, JobSpec, PeerId,
     limits::NATIVE_ROWS_BYTES_MAX,
     placeholder::{Row, with_index},
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::{self, BufRead, BufReader, Read, Write},
-    sync::Arc,
+    sync::{Arc, Weak},
     thread,
 };
 use tokio::{runtime, sync::Semaphore, time::timeout};
@@ -39,6 +40,13 @@ pub struct FolderStreams {
     runtime: runtime::Handle,
     for_workers: Arc<Semaphore>,
     for_others: Arc<Semaphore>,
+    /// What each open stream of a worker may be given.
+    served: Arc<Mutex<Vec<Served>>>,
+}
+
+struct Served {
+    worker: PeerId,
+    leases: Weak<Leases>,
 }
 
 /// A stream for a thread that may block.
@@ -56,15 +64,24 @@ impl FolderStreams {
             runtime: runtime::Handle::current(),
             for_workers: Arc::new(Semaphore::new(SERVED_MAX)),
             for_others: Arc::new(Semaphore::new(SERVED_TO_OTHERS_MAX)),
+            served: Arc::default(),
         }
     }
 
     /// Serves a stream in the background, or drops it if too many are open. The asker tries again.
     pub fn accept(&self, stream: Admitted, folders: Arc<Folders>, peer: &Peer) {
         let asker = stream.peer();
-        let has_lease = |job: &JobView<'_>| job.live().any(|(_, it)| it.worker() == asker);
-        let lists = lists_of(peer.jobs().iter().filter(has_lease));
-        let permits = if lists.is_empty() {
+        let jobs = peer.jobs().iter().filter(|job| has_lease(*job, asker));
+        let sending = jobs.filter_map(|job| {
+            let native = job
+                .spec()
+                .native
+                .as_deref()
+                .filter(|it| !it.sent.is_empty())?;
+            Some((job.id(), native.clone()))
+        });
+        let leases = BTreeMap::from_iter(sending);
+        let permits = if leases.is_empty() {
             &self.for_others
         } else {
             &self.for_workers
@@ -72,9 +89,14 @@ impl FolderStreams {
         let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             return;
         };
+        let leases = Arc::new(Leases::new(leases));
+        self.served.lock().push(Served {
+            worker: asker,
+            leases: Arc::downgrade(&leases),
+        });
         let mut stream = self.blocking(stream);
         let serve = move || {
-            if let Err(error) = folders.serve(&mut stream, asker, &lists) {
+            if let Err(error) = folders.serve(&mut stream, asker, &leases) {
                 tracing::debug!(peer = %asker, %error, "a stream of sent files ended early");
             }
             drop(permit);
@@ -82,6 +104,22 @@ impl FolderStreams {
         if let Err(error) = thread::Builder::new().name("folders".into()).spawn(serve) {
             tracing::warn!(%error, "failed to start a thread: sent files wait");
         }
+    }
+
+    /// Takes the jobs whose leases have ended from the open streams.
+    pub fn follow_leases(&self, peer: &Peer) {
+        self.served.lock().retain(|Served { worker, leases }| {
+            let Some(leases) = leases.upgrade() else {
+                return false;
+            };
+            let is_leased = |id: &JobId| {
+                peer.jobs()
+                    .get(id)
+                    .is_some_and(|job| has_lease(job, *worker))
+            };
+            leases.lock().retain(|id, _| is_leased(id));
+            true
+        });
     }
 
     fn blocking(&self, stream: Admitted) -> Blocking {
@@ -133,13 +171,14 @@ impl Write for Blocking {
     }
 }
 
+fn has_lease(job: JobView<'_>, worker: PeerId) -> bool {
+    job.live().any(|(_, lease)| lease.worker() == worker)
+}
+
 /// The lists of the files that these jobs send.
 pub fn lists_of<'a>(jobs: impl Iterator<Item = JobView<'a>>) -> BTreeSet<BlobId> {
-    let native = jobs.filter_map(|job| job.spec().native.as_ref());
-    native
-        .flat_map(|it| &it.sent)
-        .map(|it| it.list.id)
-        .collect()
+    let native = jobs.filter_map(|job| job.spec().native.as_deref());
+    native.flat_map(sent::lists_of).collect()
 }
 
 /// What fills the paths of each task. None if all have the same paths. Blocks on the disk.

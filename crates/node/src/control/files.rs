@@ -4,6 +4,8 @@
 //! The files' bytes are blobs, which this module never reads. A list says which blob belongs to
 //! which path.
 
+mod added;
+
 use crate::{
     answers::{on_disk, put_failure},
     blobs::trees,
@@ -18,15 +20,22 @@ use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
-use pocketmesh_types::{JobId, JobSpec, Output, TaskIndex, folder::Entry, placeholder::Row};
-use std::{collections::BTreeSet, io};
+use pocketmesh_types::{
+    JobId, JobSpec, Native, Output, TaskIndex,
+    folder::{ADDED, Entry},
+    placeholder::Row,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 /// The number of lists that are read in one batch.
 const LISTS_AT_ONCE: usize = 256;
 /// A line of files ends with the entry that makes it so long. That of any tree is shorter.
 const LINE_BYTES: usize = 3 << 19;
 /// What an entry takes in JSON besides its path.
-const ENTRY_BYTES: usize = 176;
+const ENTRY_BYTES: usize = 192;
 /// The most tasks whose files are counted for a job's details. It takes some 100 ms.
 const COUNTED_MAX: TaskIndex = 100_000;
 
@@ -153,7 +162,9 @@ pub struct Returns(Option<(JobSpec, Vec<Row>)>);
 impl Returns {
     /// Blocks on the disk.
     pub fn of(store: &Store, job: JobSpec) -> Result<Self, String> {
-        if job.native.as_ref().is_none_or(|it| it.returns.is_empty()) {
+        let has_none =
+            |native: &Native| native.returns.is_empty() && !native.sends_working_folder();
+        if job.native.as_deref().is_none_or(has_none) {
             return Ok(Self(None));
         }
         let rows = sent::rows_of(store, &job)?;
@@ -166,6 +177,12 @@ impl Returns {
         let row = rows.get(result.task as usize).cloned().unwrap_or_default();
         let paths = job.native.as_ref()?.returns_of(&row).ok();
         paths.filter(|_| result.outcome.is_some_and(|it| job.is_success(it.exit)))
+    }
+
+    /// Whether the new files of this result may join those of the working folder.
+    fn may_add(&self, result: &FinalTask) -> bool {
+        let native = self.0.as_ref().and_then(|(job, _)| job.native.as_ref());
+        native.is_some_and(|it| it.sends_working_folder()) && self.of_result(result).is_some()
     }
 }
 
@@ -186,7 +203,13 @@ fn lines_of(
     let mut lines = Vec::new();
     let mut line = empty.clone();
     let mut bytes = 0;
-    for (path, entry) in folder.entries().clone() {
+    let may_add = returns.may_add(result);
+    let entries = folder.entries().iter().map(|(path, entry)| {
+        let added = path.strip_prefix(ADDED).and_then(|it| it.strip_prefix('/'));
+        let is_added = may_add && added.is_some();
+        (added.unwrap_or(path).to_owned(), (entry.clone(), is_added))
+    });
+    for (path, (entry, is_added)) in BTreeMap::from_iter(entries) {
         if bytes > LINE_BYTES {
             lines.push(std::mem::replace(&mut line, empty.clone()));
             bytes = 0;
@@ -194,6 +217,7 @@ fn lines_of(
         bytes += ENTRY_BYTES + path.len();
         match entry {
             Entry::File(file) => line.files.push(OutputFile {
+                is_added: is_added && added::is_data(&path, file.mode),
                 path,
                 blob: file.content.id,
                 len: file.content.len,

@@ -1,7 +1,7 @@
 //! Says who is trusted and where native tasks may run, and prepares native jobs.
 
 use super::{ControlServer, submit};
-use crate::{answers::on_disk, compute::sent, driver::Driver, home::Home, views::trust};
+use crate::{answers::on_disk, compute::sent, driver::Driver, views::trust};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, JobPrograms, Limits, NativeDevice, NativeStatus, Refusal,
     TrustStatus, native::GET_NATIVE, trust::GET_TRUST,
@@ -142,7 +142,7 @@ pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answ
     let read = move || {
         let rows = sent::rows_of(&store, &spec)?;
         check_returns(&native, &rows, &spec)?;
-        native.sent = folders.index(&native, &rows, Home::is_data_folder)?;
+        folders.index(&mut native, &rows, &spec.env)?;
         Ok::<_, String>(native)
     };
     let read = on_disk(read).await?;

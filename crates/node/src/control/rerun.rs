@@ -169,9 +169,10 @@ async fn list_sent_again(
     job: &mut JobSpec,
     may_differ: bool,
 ) -> Answer<Vec<String>> {
-    let before = job.native.clone();
+    let sent_by = |job: &JobSpec| job.native.as_ref().map(|native| native.sent.clone());
+    let before = sent_by(job);
     native::list_sent(server, job).await?;
-    if job.native == before {
+    if sent_by(job) == before {
         return Ok(Vec::new());
     }
     if !may_differ {

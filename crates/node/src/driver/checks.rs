@@ -121,10 +121,12 @@ impl Driver {
         self.removals.read_offers(&self.peer, self.grants.rows());
         self.grants
             .follow_membership(&self.peer, self.mesh.network());
-        for input in self.grants.news(&self.peer, self.compute.native().runner()) {
+        let news = self.grants.news(&self.peer, self.compute.native().runner());
+        // First, so that the offer for a new loan says whether this device can mount.
+        effects.extend(self.report_equipment());
+        for input in news {
             effects.extend(self.handle(input));
         }
-        effects.extend(self.report_equipment());
         // Joining a chain changes the lists, but no setting.
         let mut admission = self.home.admission(self.peer.me());
         admission.deny.requesters.extend(self.removals.unsaved());
@@ -158,7 +160,7 @@ impl Driver {
             labels: config.provide.labels.clone(),
             own: config.own_resources(),
             platform: PLATFORM.clone(),
-            can_mount: self.grants.can_confine(),
+            can_mount: self.grants.can_mount(),
         };
         if equipment == *self.peer.capacity().equipment() {
             return Vec::new();

@@ -581,7 +581,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         },
         files: 0,
         working_folder: (view.spec().native.as_ref())
-            .filter(|native| !native.returns.is_empty())
+            .filter(|native| !native.returns.is_empty() || native.sends_working_folder())
             .map(|native| native.working_folder.clone()),
         workers: rows,
         failed: Vec::new(),

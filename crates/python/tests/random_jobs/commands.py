@@ -227,7 +227,7 @@ class Rows(Job):
     """A native command for each row of a table, which reads one file and returns another."""
 
     rows: list[list[str]]
-    SHELL = 'cat "reads/$1"* | cksum > "sums/$1.txt"; echo "$1: $2"'
+    SHELL = 'cat "reads/$1" | cksum > "sums/$1.txt"; echo "$1: $2"'
 
     def command(self, mesh: Mesh, folder: Path, name: str) -> list[object]:
         options = ["--native", "--name", name, "--rows", "a.csv"]

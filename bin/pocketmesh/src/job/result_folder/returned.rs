@@ -1,4 +1,5 @@
-//! Writes the paths of `--return` below a job's working folder. specs/protocol/sent.md §4.
+//! Writes the paths of `--return` below a job's working folder, and the files that tasks have added
+//! to a sent one. specs/protocol/sent.md §4.
 
 use super::task_files;
 use crate::outcome::Error;
@@ -6,12 +7,12 @@ use crate::system::fresh_folder::FreshFolder;
 use crate::{format::terminal::one_line, job::attempts, output};
 use futures::StreamExt;
 use pocketmesh_api::{Client, ResultScope, result::LIST_FILES};
-use pocketmesh_types::folder::{Entry, Folder, is_within};
+use pocketmesh_types::folder::{self, Entry, Folder, is_within};
 use pocketmesh_types::{BlobId, Hash, Output, UnixTime};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// How many files, links and empty folders were returned.
@@ -20,6 +21,16 @@ pub struct Returned {
     pub written: u64,
     /// The links that lead to no returned path, and the files that would replace newer work.
     pub left_out: u64,
+}
+
+impl Returned {
+    fn leave_out_added(&mut self, path: &str) {
+        output::note(one_line(&format!(
+            "warning: left out a task's new file {path:?}, because that path is taken: give each \
+             task a file of its own, and fetch this one with `job get -o DIR`"
+        )));
+        self.left_out += 1;
+    }
 }
 
 /// Fails if something else is where `path` needs a folder. The owner's link to one will do.
@@ -71,6 +82,30 @@ fn content_of(file: &Path) -> io::Result<Output> {
     Ok(Output { id, len })
 }
 
+/// Whether an earlier command has written this very file. Two tasks may add the same line to a log,
+/// so its content alone does not tell.
+fn is_written_already(place: &Path, file: &folder::File) -> bool {
+    let time = place
+        .symlink_metadata()
+        .and_then(|about| about.modified())
+        .ok();
+    time == file.modified.map(|time| UNIX_EPOCH + time)
+        && content_of(place).is_ok_and(|content| content == file.content)
+}
+
+/// Takes a free path in one step, because another command may want it too. Only the `named` folders
+/// on the way may be links.
+fn reserve(folder: &Path, path: &str, named: &BTreeSet<PathBuf>) -> io::Result<()> {
+    for (end, _) in path.match_indices('/') {
+        let above = folder.join(&path[..end]);
+        if above.is_symlink() && !named.contains(&above) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        fs::create_dir_all(above)?;
+    }
+    File::create_new(folder.join(path)).map(drop)
+}
+
 /// Writes what the tasks that have succeeded return. Nothing is replaced before all has arrived.
 pub async fn write(
     client: &Client,
@@ -83,6 +118,7 @@ pub async fn write(
     let attempts = attempts::all(client, id, None).await?.into_iter();
     let began = BTreeMap::from_iter(attempts.map(|it| (it.index, it.started)));
     let mut named = BTreeSet::new();
+    let mut added = BTreeSet::new();
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
         let roots = std::mem::take(&mut list.returned);
@@ -90,9 +126,20 @@ pub async fn write(
         named.extend(above.map(|path| folder.join(path)));
         // A result that a rerun has taken over has no attempt.
         let began = began.get(&list.index).copied().unwrap_or_default();
+        let new = list.files.iter().filter(|file| file.is_added);
+        let new = BTreeSet::from_iter(new.map(|file| file.path.clone()));
         for (path, entry) in task_files::entries(list) {
             let place = folder.join(&path);
             match &entry {
+                Entry::File(file) if new.contains(&path) && !is_returned(&roots, &path) => {
+                    if is_written_already(&place, file) {
+                        returned.written += 1;
+                    } else if added.insert(path.clone()) {
+                        task_files::write(client, &fresh, ("", &path), &entry).await?;
+                    } else {
+                        returned.leave_out_added(&path);
+                    }
+                }
                 _ if !is_returned(&roots, &path) => {}
                 Entry::Link(target) if !leads_into(&roots, &path, target) => {
                     task_files::warn_of_link(&path, target);
@@ -114,6 +161,14 @@ pub async fn write(
                     returned.written += 1;
                 }
             }
+        }
+    }
+    for path in added {
+        if reserve(folder, &path, &named).is_ok() {
+            returned.written += 1;
+        } else {
+            fresh.remove(&path)?;
+            returned.leave_out_added(&path);
         }
     }
     fresh.merge(&named)?;

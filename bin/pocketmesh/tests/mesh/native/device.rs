@@ -4,14 +4,10 @@ use crate::program::{Ended, Place, text_of, typed};
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, poll};
 use pocketmesh_node::native::is_root;
 use serde_json::Value;
-use std::{
-    fs,
-    os::unix::{fs::chown, process::CommandExt},
-    path::Path,
-    process::Command,
-};
+use std::{fs, os::unix::fs::chown, path::Path, process::Command};
 
 const NOBODY: u32 = 65534;
+const WITH_FUSE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/with-fuse");
 
 pub struct Device {
     pub daemon: Option<Killed>,
@@ -84,15 +80,17 @@ impl Device {
 
     /// Any program, as the device's user runs it.
     pub fn program(&self, program: impl AsRef<Path>) -> Command {
-        let mut command = self.place.program(program.as_ref());
+        let mut command = self.place.program(WITH_FUSE);
+        if is_root() {
+            let user = format!("setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups");
+            command.args(user.split(' '));
+        }
+        command.arg(program.as_ref());
         command.envs([
             ("PATH", "/usr/bin:/bin"),
             ("SECRET", "1"),
             ("UV_OFFLINE", "1"),
         ]);
-        if is_root() {
-            command.uid(NOBODY).gid(NOBODY);
-        }
         command
     }
 

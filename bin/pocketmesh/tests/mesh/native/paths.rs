@@ -1,7 +1,7 @@
 //! Rows, sent paths and returned files, as a user has them. specs/guides/pipelines.md.
 
 use super::{device::Device, pair};
-use crate::program::assert_contains;
+use crate::program::{Ended, assert_contains};
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
@@ -24,7 +24,7 @@ fn each_row_gets_its_own_files_and_its_cells_stay_text() {
     make(&laptop, "mkdir in; echo 1 >in/a; echo 2 >'in/b c'");
     let line = "run --native --rows table --send in/{name} --return got/{name}.txt --env NOTE={note} \
                 -- sh -c {} - {name} {note}";
-    let script = r#"{ ls in; cat in/*; echo "$2"; echo "$NOTE"; } >"got/$1.txt""#;
+    let script = r#"{ echo "$1"; cat "in/$1"; echo "$2"; echo "$NOTE"; } >"got/$1.txt""#;
     for table in [
         "name,note\na,007\nb c,\"$(id); {name} {index} \"\"é\"\"\"\n",
         "\u{feff}name;note\r\n\r\na;007\r\nb c;\"$(id); {name} {index} \"\"é\"\"\"\r\n;\r\n",
@@ -98,18 +98,50 @@ fn every_device_sees_only_the_hidden_files_that_are_named_or_needed() {
             owner,
             "mkdir -p in/.git in/z; for name in a .env .named .git/x z/.zarray; do echo 1 >in/$name; done",
         );
-        for (flags, seen) in [
+        for (flags, read) in [
             ("--send in", "in/a in/z/.zarray"),
-            ("--send in --send in/.named", "in/.named in/a in/z/.zarray"),
-            (
-                "--send in/.",
-                "in/.env in/.git/x in/.named in/a in/z/.zarray",
-            ),
+            ("--send in --send in/.named", "in/.named"),
+            ("--send in/.", "in/.env in/.git/x"),
         ] {
-            let line = format!("run --native {flags} -- sh -c {{}}");
-            let found = owner.ok(&line, &["grep -rl 1 in | LC_ALL=C sort | xargs"]);
-            assert_eq!(found.trim(), seen, "{flags}");
+            owner.ok(&format!("run --native {flags} -- grep -q 1 {read}"), &[]);
         }
+        let said = owner.fails("run --native --send in -- sh -c {}", &["cat in/.env; true"]);
+        assert_contains(&said, "in/.env\", which was not sent");
+    }
+}
+
+#[test]
+fn new_files_join_a_sent_working_folder_and_none_is_lost() {
+    let (laptop, _server) = pair();
+    make(&laptop, "mkdir project; echo 1 >project/a");
+    let run = |flags: &str, script: &str| {
+        let line = "cd project; ../pocketmesh --data-dir ../data run --native --send . $0 -- \
+                    sh -c \"$1\"";
+        let output = laptop
+            .program("sh")
+            .args(["-c", line, flags, script])
+            .output();
+        Ended::from(output.expect("sh runs"))
+    };
+    let ended = run(
+        "",
+        "mkdir new; cat a | tee new/copy .profile conftest.py; pwd >where",
+    );
+    ended.succeeds();
+    assert_contains(&ended.stderr, "the tasks left 2 files");
+    assert_eq!(read(&laptop, "project/new/copy"), "1\n");
+    let project = laptop.place.path("project");
+    assert_eq!(
+        read(&laptop, "project/where").trim(),
+        project.display().to_string()
+    );
+    assert_eq!(fs::read_dir(project).expect("listed").count(), 3);
+
+    for (flags, said) in [("--range 0..2", "that path is taken"), ("", "--return log")] {
+        let ended = run(flags, "echo line >>log");
+        assert_ne!(ended.code, 0);
+        assert_contains(&ended.stderr, said);
+        assert_eq!(read(&laptop, "project/log"), "line\n");
     }
 }
 

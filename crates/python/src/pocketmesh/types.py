@@ -1590,8 +1590,10 @@ class Output(TypedDict):
 
 class OutputFile(TypedDict):
     blob: BlobId
+    is_added: NotRequired[bool]
     len: int
     mode: NotRequired[int | None]
+    modified_ns: NotRequired[int | None]
     path: str
 
 
@@ -1820,6 +1822,7 @@ class Sent(TypedDict):
     alias: NotRequired[str | None]
     bytes: NotRequired[int]
     list: NotRequired[Output]
+    on_demand: NotRequired[str | None]
     paths: NotRequired[list[str]]
     platform: NotRequired[str | None]
     software: NotRequired[Software | None]
@@ -2377,6 +2380,7 @@ class ModelEntryList(TypedDict):
 
 class Native(TypedDict):
     checkpoints: NotRequired[bool]
+    layout: NotRequired[Output | None]
     needs: NotRequired[NativeNeeds]
     python: NotRequired[PythonEnvironment | None]
     resident: NotRequired[bool]

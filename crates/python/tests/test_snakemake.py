@@ -1,6 +1,7 @@
 """`snakemake --executor pocketmesh` with two lenders. The lab has the scene with conda."""
 
 import os
+import pty
 import re
 import shutil
 import signal
@@ -186,11 +187,11 @@ def test_a_pipeline_gives_the_files_of_a_local_run(project):
     project.write(PIPELINE).run(executor="local")
     local = project.results()
     shutil.rmtree(project.folder / "disk")
-    said = project.write({"../disk/.keep": ""}).run()
+    said = project.write({"../disk/.keep": ""}).run("--pocketmesh-send", ".")
     assert project.results() == local
     assert project.read("results/all") == "9\n8\nhello 18\nhello 17\n"
-    assert staying(said) == {"gather"}, said
-    assert len(project.jobs()) == 10
+    assert staying(said) == {"gather", "paths"}, said
+    assert len(project.jobs()) == 9
     assert not list(project.work.glob("sorted/*"))
     assert (project.work / "results").is_symlink()
     assert "Nothing to be done" in project.run()
@@ -238,7 +239,7 @@ def test_a_retry_goes_to_another_device_and_a_failure_leaves_only_its_log(projec
             input: "flaky"
             output: "broken"
             log: "broken.log"
-            shell: "touch {output}; rm {log}; echo why > {log}; exit 7"
+            shell: "touch {output}; echo why > {log}; exit 7"
         """
     said = project.write({"Snakefile": snakefile}).run("broken", code=1)
     assert project.read("flaky") == "2\n" and project.read("broken.log") == "why\n"
@@ -273,12 +274,34 @@ def test_ctrl_c_stops_running_and_waiting_jobs(project):
     assert not list(project.work.glob("*.out"))
 
 
+def test_a_restarted_snakemake_goes_on_with_the_jobs_whose_inputs_are_the_same(project):
+    snakefile = """
+        rule all:
+            input: "same.out", "edited.out"
+        rule slow:
+            input: "{name}.in"
+            output: "{name}.out"
+            shell: "cp {input} {output}; sleep 3"
+        """
+    project.write({"Snakefile": snakefile, "same.in": "old", "edited.in": "old"})
+    with subprocess.Popen(project.command("--nolock"), process_group=0) as process:
+        records = project.work / ".snakemake/pocketmesh"
+        until(lambda: sum(it.stat().st_size > 0 for it in records.glob("*.job")) == 2)
+        os.killpg(process.pid, signal.SIGKILL)
+    project.write({"edited.in": "new"}).run("--rerun-incomplete")
+    assert [project.read("same.out"), project.read("edited.out")] == ["old", "new"]
+    assert len(project.jobs()) == 3 and not list(records.iterdir())
+
+
 def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
     snakefile = """
         OUTSIDE = os.path.abspath("../outside")
         rule all:
             input: os.path.abspath("absolute"), "named", "secret", "shadowed", "piped", "home",
-                "second", "marked", "lacking", "resolved", "littering"
+                "second", "marked", "lacking", "resolved", "littering", "searching"
+        rule searching:
+            output: "searching"
+            shell: '''python -c 'import glob; print(*glob.glob("Snake*"))' > {output}'''
         rule littering:
             output: "littering"
             shell: "WHERE | tee litter > {output}"
@@ -328,13 +351,15 @@ def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
             shell: "(cat {input}; echo {params.size}; WHERE) > {output}"
         """
     said = project.write({"Snakefile": snakefile, "../outside": "outside"}).run()
-    rules = "absolute resolved named secret home shadowed source sink lacking littering"
+    rules = "named secret home shadowed source sink lacking littering searching"
     assert staying(said) == set(rules.split())
     assert [it["name"] for it in project.jobs()].count("lacking") == 2
     names = "marked", "absolute", "named", "secret", "piped", "second"
-    texts = ["0\n", "0\n", "outside", "word\n", "through\n", "1\n2\n1\n"]
+    texts = ["0\n", "1\n", "outside", "word\n", "through\n", "1\n2\n1\n"]
     assert list(map(project.read, names)) == texts and not (project.work / "stray").exists()
 
+    assert project.read("searching") == "Snakefile\n"
+    assert f"--pocketmesh-send {project.folder}/outside`" in said
     assert project.read("litter") == "0\n" and "it also writes 'litter'" in said
 
     advice = "--envvars", "SECRET", "--pocketmesh-send", project.folder / "outside"
@@ -365,8 +390,7 @@ def test_a_hidden_file_leaves_only_if_it_is_named(project):
         """
     files = {"data/sub/.env": "secret ", "data/text": "text", "store/.zarray": "shape"}
     said = project.write({"Snakefile": snakefile, "store/.gitkeep": ""} | files).run()
-    assert staying(said) == {"unnamed"} and f"hidden {project.work}/data/sub/.env" in said
-    assert sorted(it["name"] for it in project.jobs()) == ["harmless", "named"]
+    assert staying(said) == {"unnamed"} and f'read "{project.work}/data/sub/.env"' in said
     texts = ["0\nsecret text", "1\nsecret secret text", "1\nshape"]
     assert list(map(project.read, ["unnamed", "named", "harmless"])) == texts
 
@@ -374,15 +398,22 @@ def test_a_hidden_file_leaves_only_if_it_is_named(project):
     assert project.read("unnamed") == "1\nsecret text"
 
 
-def test_linked_inputs_are_not_copied(project):
+def test_the_working_folder_is_sent_once_its_owner_has_agreed(project):
     snakefile = """
-        rule kinds:
-            input: "folder"
-            output: "kinds"
-            shell: "stat -c %F {input} {input}/file > {output}; cat {input}/file >> {output}"
+        rule paths:
+            output: "paths"
+            shell: "(WHERE; realpath reads/*) > {output}; echo new > paths.idx"
         """
-    project.write({"Snakefile": snakefile, "folder/file": "text"}).run("--pocketmesh-link-inputs")
-    assert project.read("kinds") == "directory\nsymbolic link\ntext"
+    project.write({"Snakefile": snakefile, "reads/a": ""})
+    ours, terminal = pty.openpty()
+    with open(ours, "r+b", buffering=0) as keyboard, open(terminal, "r+b", buffering=0) as screen:
+        keyboard.write(b"y\n")
+        command = project.command("--quiet", "all")
+        subprocess.run(command, stdin=screen, stderr=screen, check=True, timeout=PATIENCE_S)
+    assert project.read("paths") == f"1\n{project.work}/reads/a\n"
+    (project.work / "paths.idx").unlink()
+    assert not staying(project.run("--force"))
+    assert project.read("paths.idx") == "new\n"
 
 
 def test_a_missing_daemon_and_unsuitable_options_are_refused_at_once(project):
@@ -393,16 +424,11 @@ def test_a_missing_daemon_and_unsuitable_options_are_refused_at_once(project):
     assert "the daemon does not answer" in said and "Traceback" not in said
 
 
-def test_a_link_from_a_device_is_never_placed(tmp_path, borrower):
-    """The script returns no links, so only a device that ignores it can."""
-    (tmp_path / "out/0").mkdir(parents=True)
-    (tmp_path / "out/0/inner").symlink_to("../time")
-    script = """if True:
-        import snakemake.api
-        from pathlib import Path
-        from snakemake_executor_plugin_pocketmesh.task import _move
-        _move(Path("out/0"), Path("result"))"""
-    interpreter = borrower.home.parent / "venv/bin/python"
-    ran = run(interpreter, "-B", "-c", script, cwd=tmp_path, code=1)
-    assert "returned a link for result/inner" in ran.stderr
-    assert not list((tmp_path / "result").iterdir())
+def test_a_job_that_makes_a_link_to_another_file_runs_here(project):
+    snakefile = """
+        rule linked:
+            output: "linked"
+            shell: "ln -s Snakefile {output}; touch -h {output}"
+        """
+    assert "makes the link linked" in project.write({"Snakefile": snakefile}).run()
+    assert (project.work / "linked").readlink() == Path("Snakefile")

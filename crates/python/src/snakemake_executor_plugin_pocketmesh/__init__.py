@@ -29,15 +29,8 @@ class ExecutorSettings(ExecutorSettingsBase):  # type: ignore[misc]
     send: list[str] = field(
         default_factory=list,
         metadata={
-            "help": "Files and folders that every job needs besides its inputs.",
+            "help": "Files and folders that every job may read besides its inputs, such as `.`.",
             "nargs": "+",
             "metavar": "PATH",
-        },
-    )
-    link_inputs: bool = field(
-        default=False,
-        metadata={
-            "help": "Give jobs links to their inputs instead of copies. This saves time and disk "
-            "space, but programs such as tar and find treat links differently.",
         },
     )

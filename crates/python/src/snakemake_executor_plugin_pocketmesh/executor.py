@@ -5,24 +5,23 @@ is imported only when it is needed.
 """
 
 import os
+import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 from snakemake.executors import local
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.settings import SharedFSUsage
 
-from . import processes, rules
-from .luggage import MustStay
+from . import consent, processes, rules
 from .processes import Finished
+from .task import MustStay
 
 
 @dataclass
@@ -55,6 +54,10 @@ class Executor(local.Executor):  # type: ignore[misc]
         self.pool = ThreadPoolExecutor(self.workers)
         self._said: set[str] = set()
         self._mesh = Mesh(self._say_once)
+        self._granted: list[str] = list(self.executor_settings.send)
+        has_folder = any(os.path.samefile(it, ".") for it in self._granted)
+        if not has_folder and consent.may_send_working_folder():
+            self._granted.append(".")
         self._products = rules.Products(self.dag)
         self._failed_on: dict[Any, set[str]] = {}
         settings = self.workflow.resource_settings
@@ -121,15 +124,17 @@ class Executor(local.Executor):  # type: ignore[misc]
         if placement.is_here or options.get("stdout") == subprocess.PIPE:
             return None
         job = placement.job
+        scratch = rules.scratch_of(job)
+        scratch.mkdir(parents=True, exist_ok=True)
         try:
-            task = rules.task_of(job, command, options, self.executor_settings, self._products)
-            # Beside the outputs, so that these are usually renamed and not copied.
-            with tempfile.TemporaryDirectory(prefix="pocketmesh.", dir=".snakemake") as scratch:
-                failed_on = self._failed_on.setdefault(job, set())
-                return self._mesh.run(task, Path(scratch).absolute(), failed_on)
+            task = rules.task_of(job, command, options, self._granted, self._products, scratch)
+            return self._mesh.run(task, self._failed_on.setdefault(job, set()))
         except MustStay as reason:
-            self._stay(placement, str(reason))
-            return None
+            why = str(reason)
+        finally:
+            shutil.rmtree(scratch, ignore_errors=True)
+        self._stay(placement, why)
+        return None
 
     def _stay(self, placement: _Placement, reason: str) -> None:
         self._say_stays(placement.job, reason)

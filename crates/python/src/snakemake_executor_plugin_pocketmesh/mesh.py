@@ -2,13 +2,13 @@
 
 import json
 import math
+import re
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
@@ -16,9 +16,8 @@ from snakemake_interface_common.exceptions import WorkflowError
 from pocketmesh import Client, DaemonUnavailable, Error
 from pocketmesh._binary import find_binary
 
-from .luggage import MustStay
 from .processes import Finished
-from .task import Task
+from .task import NO_LOCALE, MustStay, Task
 
 ENDED = ("complete", "partial", "failed", "stopped")
 # The exit code of a shell that lacks a command, and of a task that lacks the locale.
@@ -30,8 +29,11 @@ POLL_SHARE = 0.04
 UNMET_S = 3
 # Tasks outlast a restart of the daemon.
 OUTAGE_S = 120
-# Each is a mount, and a confined task has at most 2,000.
-PATHS_MAX = 1500
+# How a device ends a task that has used more of this device's files than it was given.
+MISS = re.compile(
+    r'pocketmesh on \S+: the task ((?:looked for|listed|read|changed|deleted|wrote) ["f].*)'
+)
+CHANGED = re.compile(r'pocketmesh on \S+: (".*" has changed or gone)')
 # The daemon would keep its copy of larger outputs for a day, also of `temp()` ones.
 KEPT_BYTES_MAX = 64 << 20
 
@@ -73,51 +75,64 @@ class Mesh:
         if self._cancelled.is_set():
             raise KeyboardInterrupt
 
-    def run(self, task: Task, scratch: Path, failed_on: set[str]) -> Finished:
+    def run(self, task: Task, failed_on: set[str]) -> Finished:
         """Returns when the task's files are in place. Avoids `failed_on`, and adds to it."""
-        job = self._submit(task, scratch, failed_on)
+        job = self._earlier_job(task) or self._submit(task, failed_on)
         try:
             summary = self._wait(task, job)
         except BaseException:
             with suppress(Error, WorkflowError):
                 self._client.job(job).stop()
-                task.take_logs(self._fetch(job, scratch))
+                self._fetch_logs(task, job)
             raise
+        finally:
+            task.record.unlink(missing_ok=True)
         attempts = self._client.get(f"/v1/jobs/{job}/attempts")["ended"]
         last = attempts[-1] if attempts else {}
         outcome = last.get("outcome", {})
-        has_failed = summary["state"] != "complete"
-        if has_failed and last:
-            failed_on.add(last["device"])
-        if outcome.get("exit") == {"Code": NOT_FOUND}:
-            # Programs and locales in /usr do not travel, and not all devices have the same.
-            if self._has_other_device(task, failed_on):
-                return self.run(task, scratch, failed_on)
-            raise MustStay(f"{task.what_is_missing(self._fetch(job, scratch))}: {_hint(job)}")
-        out = self._fetch(job, scratch)
-        task.refuse_strays(out)
-        task.take_logs(out)
-        self._print_output(job, scratch)
-        if has_failed:
+        with self._commands:
+            logs = self._cli("job", "logs", job, "--task", "0")
+        if summary["state"] != "complete":
+            if miss := MISS.search(logs.stderr):
+                raise MustStay(f"it {_in_our_terms(miss[1])}")
+            if changed := CHANGED.search(logs.stderr):
+                raise MustStay(changed[1])
+            if last:
+                failed_on.add(last["device"])
+            if outcome.get("exit") == {"Code": NOT_FOUND}:
+                # Programs and locales in /usr do not travel, and not all devices have the same.
+                if self._has_other_device(task, failed_on):
+                    return self.run(task, failed_on)
+                lack = NO_LOCALE if NO_LOCALE in logs.stderr else "a program is missing elsewhere"
+                raise MustStay(f"{lack}: {_hint(job)}")
+            self._fetch_logs(task, job)
+            _print(logs)
             raise WorkflowError(f"{_end_of(last) or summary['message']}: {_hint(job)}")
-        task.take_outputs(out)
+        task.check_files(list(self._client.job(job).files()))
+        _print(logs)
+        with self._commands:
+            ran = self._cli("--json", "job", "get", job)
+        if ran.returncode:
+            raise WorkflowError(f"pocketmesh: {_error_of(ran)}")
         if outcome.get("files_bytes", 0) > KEPT_BYTES_MAX:
             self._client.post(f"/v1/jobs/{job}/discard")
-        return Finished(*task.seconds(out), last.get("peak_memory"))
+        return Finished(*task.seconds(), last.get("peak_memory"))
 
-    def _print_output(self, job: str, scratch: Path) -> None:
-        with self._commands:
-            logs = self._cli(scratch, "job", "logs", job, "--task", "0")
-        print(logs.stdout, end="", flush=True)
-        errors = logs.stderr.replace("`--needs memory=SIZE`", "the resource `mem_mb`")
-        print(errors, end="", file=sys.stderr, flush=True)
+    def _earlier_job(self, task: Task) -> str | None:
+        """The job that a killed Snakemake has left for the same work. One for other work stops."""
+        if not task.record.is_file():
+            return None
+        identity, _, job = task.record.read_text().partition(" ")
+        with suppress(Error):
+            state = self._client.get(f"/v1/jobs/{job}")["summary"]["state"]
+            if identity == task.identity and (state == "complete" or state not in ENDED):
+                self._say_once(f"rule {task.name} goes on with the jobs of an earlier run", "")
+                return job
+            self._client.job(job).stop()
+        return None
 
-    def _submit(self, task: Task, scratch: Path, failed_on: set[str]) -> str:
-        sent = task.luggage.to_send()
-        if len(sent) > PATHS_MAX:
-            raise MustStay(f"it has more than {PATHS_MAX} inputs")
+    def _submit(self, task: Task, failed_on: set[str]) -> str:
         args = ["--json", "run", "--native", "--detach", "--yes", f"--name={task.name}"]
-        args += [f"--send={path}" for path in sent]
         args += [f"--needs=cores={task.cores}"]
         if task.memory:
             args += [f"--needs=memory={task.memory}"]
@@ -125,20 +140,18 @@ class Mesh:
             args += [f"--needs=gpus={task.gpus}"]
         if failed_on and self._has_other_device(task, failed_on):
             args += [f"--exclude={it}" for it in failed_on]
-        for name, text in task.files().items():
-            (scratch / name).write_text(text, errors="surrogateescape")
-            args += [f"--input={name}:"]
         with self._commands:
             self.raise_if_cancelled()
-            ran = self._cli(scratch, *args, "--", "bash", "job")
+            ran = self._cli(*args, *task.arguments())
         if ran.returncode:
             message = _error_of(ran)
-            if "cannot send" in message or "paths to send" in message:
+            if re.search("cannot (send|return)|paths to send|no task can run in", message):
                 raise MustStay(message)
             raise WorkflowError(f"pocketmesh: {message}")
         submitted = json.loads(ran.stdout)
         for note in submitted.get("notes", ()):
             self._say_once(note, "")
+        task.record.write_text(f"{task.identity} {submitted['id']}")
         return str(submitted["id"])
 
     def _has_other_device(self, task: Task, failed_on: set[str]) -> bool:
@@ -167,6 +180,8 @@ class Mesh:
                 met = asked
             elif asked - met > UNMET_S:
                 message = f"rule {task.name}: {summary['message']}"
+                if "cannot mount" in message:
+                    raise MustStay("no device can mount your folder: see `pocketmesh doctor`")
                 if summary["waits_for"] == "needs_unmet" and self._are_all_at_work():
                     raise WorkflowError(f"pocketmesh: {message.partition('): ')[0]})")
                 self._say_once(message, "")
@@ -198,21 +213,17 @@ class Mesh:
                 self._next_question = now + max(POLL_S, (time.monotonic() - now) / POLL_SHARE)
             return self._answered, self._jobs
 
-    def _fetch(self, job: str, scratch: Path) -> Path:
-        """Returns the folder with the task's files."""
-        with self._commands:
-            ran = self._cli(scratch, "--json", "job", "get", job, "--output", "result")
-        # 3 means that the task has failed.
-        if ran.returncode not in (0, 3):
-            raise WorkflowError(f"pocketmesh: {_error_of(ran)}")
-        out = scratch / "result/tasks/0"
-        out.mkdir(parents=True, exist_ok=True)
-        return out
+    def _fetch_logs(self, task: Task, job: str) -> None:
+        """For a task that has failed, whose files do not return by themselves."""
+        if task.logs:
+            result = task.scratch / "result"
+            with self._commands:
+                self._cli("job", "get", job, "--output", str(result))
+            task.take_logs(result / "tasks/0")
 
-    def _cli(self, folder: Path, *args: str) -> subprocess.CompletedProcess[str]:
+    def _cli(self, *args: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [self._binary, "--quiet", *args],
-            cwd=folder,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -220,6 +231,17 @@ class Mesh:
             # Otherwise Ctrl-C could end it after it has submitted a job, whose id would be lost.
             start_new_session=True,
         )
+
+
+def _print(logs: subprocess.CompletedProcess[str]) -> None:
+    print(logs.stdout, end="", flush=True)
+    print(_in_our_terms(logs.stderr), end="", file=sys.stderr, flush=True)
+
+
+def _in_our_terms(text: str) -> str:
+    text = text.replace("`--needs memory=SIZE`", "the resource `mem_mb`")
+    text = re.sub(r"add `--return [^`]*`", "declare it as an output", text)
+    return text.replace("add `--send ", "add `--pocketmesh-send ")
 
 
 def _error_of(ran: subprocess.CompletedProcess[str]) -> str:

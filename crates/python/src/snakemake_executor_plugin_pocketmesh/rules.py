@@ -1,11 +1,13 @@
 """Reads from a job of Snakemake whether it can leave this device, and what its task is."""
 
+import ast
+import hashlib
 import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
-import sys
 from collections.abc import Iterator, Mapping
 from functools import cache
 from itertools import chain
@@ -17,8 +19,8 @@ from snakemake.io import is_flagged
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.settings import DeploymentMethod
 
-from .luggage import Luggage, MustStay, absolute, check_dots, is_conda_base, is_system, words_of
-from .task import Task
+from .software import absolute, active_environment, environment_of, is_system, parts_of
+from .task import MustStay, Task
 
 # These decide results, such as the order of `sort`, and hold no secrets.
 PASSED = re.compile(r"LANG|LANGUAGE|LC_\w+|TZ|USER|\w+_(NUM|MAXIMUM)_THREADS")
@@ -27,28 +29,21 @@ OWN = re.compile(r"PATH|HOME|PWD|OLDPWD|TMPDIR|HOSTNAME|_|CONDA_\w+|CUDA_VISIBLE
 
 
 class Products:
-    """Knows which files may yet appear, change or go while the workflow runs."""
+    """Knows the outputs and logs of all jobs."""
 
     def __init__(self, dag: Any) -> None:
         self._dag = dag
-        self._makers: dict[Path, Any] = {}
-        self._temporary: set[Path] = set()
+        self._paths: set[Path] = set()
         self._jobs: set[Any] = set()
 
     def refresh(self) -> None:
         """Adds the jobs that are new, as after a checkpoint. Only the scheduler may call it."""
         for job in set(self._dag.jobs) - self._jobs:
             self._jobs.add(job)
-            self._makers |= dict.fromkeys(map(absolute, job.products()), job)
-            self._temporary |= {absolute(it) for it in job.output if is_flagged(it, "temp")}
-
-    def is_unsettled(self, path: str) -> bool:
-        maker = self._makers.get(absolute(path))
-        is_due = maker is not None and self._dag.needrun(maker) and not self._dag.finished(maker)
-        return is_due or absolute(path) in self._temporary
+            self._paths.update(map(absolute, job.products()))
 
     def is_declared(self, path: str) -> bool:
-        return absolute(path) in self._makers
+        return absolute(path) in self._paths
 
 
 def settle_tmpdir(job: Any) -> None:
@@ -82,53 +77,64 @@ def reason_to_stay(job: Any) -> str | None:
     return next((reason for reason, holds in reasons.items() if holds), None)
 
 
+def scratch_of(job: Any) -> Path:
+    """The same folder in each run, so that a restarted Snakemake finds the job's task."""
+    name = _digest([job.rule.name, sorted(job.wildcards_dict.items()), list(map(str, job.output))])
+    return Path(".snakemake/pocketmesh", name)
+
+
 def task_of(
-    job: Any, command: str, options: dict[str, Any], settings: Any, products: Products
+    job: Any,
+    command: str,
+    options: dict[str, Any],
+    granted: list[str],
+    products: Products,
+    scratch: Path,
 ) -> Task:
     """Turns the arguments of `Popen` into a task. Raises `MustStay` if that is not safe."""
     workflow = job.dag.workflow
     if ".snakemake/shell_tmp." in command:
         raise MustStay("its command is too long")
     conda, command = _without_activation(job, command)
-    outputs = list(map(str, job.output))
-    logs = list(map(str, job.log))
-    for path in outputs + logs:
-        check_dots(path)
-        if os.path.isabs(path):
-            raise MustStay(f"it writes to the absolute path {path}")
 
     environ = options["env"]
     declared = workflow.spawned_job_args_factory.envvars()
     variables = {it: environ[it] for it in environ if PASSED.fullmatch(it)} | declared
-    values = {*_strings(job.params), *declared.values()} - {*job.input, *outputs, *logs}
+    values = {*_strings(job.params), *declared.values()} - {*job.input, *job.output, *job.log}
     _check_text("\n".join([command, *values]), environ.keys() - variables.keys())
     search_path = os.pathsep.join(([f"{conda}/bin"] if conda else []) + os.get_exec_path(environ))
 
-    luggage = _declared_luggage(job, settings, products)
-    if active := conda or _active_environment(luggage, search_path):
-        luggage.add_software(active)
+    software: list[Path] = []
+    if active := conda or active_environment(search_path):
+        software += parts_of(active)
+    files = list(_declared_files(job))
+    identity = _identity(job, files, [variables, search_path, granted])
     if not job.is_shell:
-        _add_script(job, luggage, command)
+        # Snakemake writes the scripts of all jobs to one folder, which Python would list.
+        for script in Path(".snakemake/scripts").glob("*"):
+            if str(script) in command:
+                software += _imported_by(script, workflow.sourcecache)
+                command = command.replace(str(script), str(shutil.copy(script, scratch)))
+    for path in filter(environment_of, granted):
+        software += parts_of(path)
+    files += (it for it in granted if not environment_of(it))
     shell = options.get("executable") or "sh"
     shell = os.path.basename(shell) if is_system(absolute(shell)) else shell
-    written = list(map(absolute, outputs + logs))
-    words = words_of("\n".join([shell, command, *values])) | values
-    for word in sorted(words - set(job.input)):
-        luggage.add_named(word, search_path, written, is_prefix=word in values)
 
     conda = conda or environ.get("CONDA_PREFIX")
-    is_conda_sent = conda and not luggage.sent.keys().isdisjoint([Path(conda), Path(conda, "bin")])
+    is_conda_sent = conda and not {Path(conda), Path(conda, "bin")}.isdisjoint(software)
     return Task(
         name=job.rule.name,
+        identity=identity,
         command=[shell, "-c", command],
         variables=variables | (_conda_variables(conda) if is_conda_sent else {}),
         search_path=search_path,
         activation=sorted(Path(conda).glob("etc/conda/activate.d/*.sh")) if is_conda_sent else [],
-        luggage=luggage,
-        links_inputs=settings.link_inputs,
-        folders=_folders(job, outputs + logs),
-        outputs=outputs,
-        logs=logs,
+        scratch=scratch,
+        sent=list(dict.fromkeys([*map(str, software), *map(_without_dots, files)])),
+        outputs=list(map(_below_here, job.output)),
+        logs=list(map(_below_here, job.log)),
+        touched=[_below_here(it) for it in job.output if is_flagged(it, "touch")],
         is_declared=products.is_declared,
         cores=max(job.threads, 1),
         memory=_memory(job),
@@ -146,43 +152,66 @@ def _check_text(text: str, private_variables: set[str]) -> None:
             raise MustStay(f"it reads ${name}: to send that, use --envvars {name}")
 
 
-def _declared_luggage(job: Any, settings: Any, products: Products) -> Luggage:
-    cache = job.dag.workflow.sourcecache
-    roots = [job.rule.basedir, job.dag.workflow.basedir, cache.cache_path, cache.runtime_cache_path]
-    luggage = Luggage(map(str, roots), products.is_unsettled)
-    updated = [it for it in job.output if is_flagged(it, "update") and os.path.exists(it)]
-    if updated and settings.link_inputs:
-        raise MustStay("it updates a file, which --pocketmesh-link-inputs makes read-only")
-    for path in [*job.input, *updated]:
-        luggage.add_input(str(path))
-    for path in settings.send:
-        if luggage.environment_of(path):
-            luggage.add_software(path)
-        else:
-            luggage.add_input(path)
-    return luggage
+def _declared_files(job: Any) -> Iterator[str]:
+    yield from map(str, job.input)
+    yield from (str(it) for it in job.output if is_flagged(it, "update") and os.path.exists(it))
+    if script := _script_of(job):
+        folder = os.path.dirname(script)
+        # The working folder needs its owner's consent.
+        if not Path.cwd().is_relative_to(absolute(folder)):
+            yield folder
 
 
-def _active_environment(luggage: Luggage, search_path: str) -> Path | None:
-    """The first on `PATH`. Its programs may be called by a script, so no word need name them."""
-    found = filter(None, map(luggage.environment_of, search_path.split(os.pathsep)))
-    return next((it for it in found if not is_conda_base(it)), None)
+def _script_of(job: Any) -> str | None:
+    if not job.is_script:
+        return None
+    script = os.path.join(str(job.rule.basedir), job.format_wildcards(str(job.rule.script)))
+    return script if os.path.isfile(script) else None
 
 
-def _add_script(job: Any, luggage: Luggage, command: str) -> None:
-    if job.is_script:
-        script = os.path.join(str(job.rule.basedir), job.format_wildcards(str(job.rule.script)))
-        if os.path.isfile(script):
-            luggage.add_script(script)
-    if not re.search(r"\.snakemake/scripts/.*\.(py|xsh|hy)\b", command):
+def _imported_by(script: Path, cache: Any) -> Iterator[Path]:
+    """The preamble of a Python script imports Snakemake, and the sources beside the script."""
+    preamble = re.search(r"sys\.path\.extend\((\[.*?\])\);", script.read_text(errors="replace"))
+    if not preamble:
         return
-    # The preamble of such a script imports Snakemake from the paths of this process.
     package = Path(snakemake.__file__).parent
-    if is_system(package) and not luggage.environment_of(package):
+    if is_system(package) and not environment_of(package):
         raise MustStay("Python scripts need Snakemake, so install it in an environment")
-    for folder in filter(os.path.isdir, sys.path):
-        if luggage.environment_of(folder) or os.path.basename(folder) == "site-packages":
-            luggage.add_software(folder)
+    for folder in map(absolute, filter(os.path.isdir, ast.literal_eval(preamble[1]))):
+        if any(
+            map(folder.is_relative_to, map(absolute, [cache.cache_path, cache.runtime_cache_path]))
+        ):
+            yield folder
+        elif environment_of(folder) or folder.name == "site-packages":
+            yield from parts_of(folder)
+
+
+def _identity(job: Any, files: list[str], settings: list[object]) -> str:
+    """As for Snakemake itself, undeclared files do not count."""
+    paths = [*map(Path, files), *map(Path, filter(None, [_script_of(job)]))]
+    paths += sorted(it for path in paths for it in path.rglob("*") if "__pycache__" not in it.parts)
+    stamps = [(str(it), it.stat().st_size, it.stat().st_mtime_ns) for it in paths if it.is_file()]
+    rule = [job.shellcmd, job.rule.script, job.rule.wrapper, list(job.params), list(job.log)]
+    return _digest([stamps, rule, job.threads, job.dag.workflow.config, settings])
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:32]
+
+
+def _without_dots(path: str) -> str:
+    """The same file without `..`, which may follow a link."""
+    before, dots, rest = f"/{path}/".rpartition("/../")
+    if not dots:
+        return path
+    return os.path.join(os.path.realpath(f"{before}/.."[1:]), rest.removesuffix("/"))
+
+
+def _below_here(path: str) -> str:
+    place = Path.cwd() / path
+    if ".." in place.parts or Path.cwd() not in place.parents:
+        raise MustStay(f"it writes to {path}, which is outside of the working folder")
+    return str(place.relative_to(Path.cwd()))
 
 
 def _without_activation(job: Any, command: str) -> tuple[str | None, str]:
@@ -223,12 +252,6 @@ def _strings(value: object) -> Iterator[str]:
     elif isinstance(value, Mapping | list | tuple | set):
         for item in value.values() if isinstance(value, Mapping) else value:
             yield from _strings(item)
-
-
-def _folders(job: Any, written: list[str]) -> list[str]:
-    """The relative folders that the command expects."""
-    folders = [*map(os.path.dirname, [*job.input, *written]), str(job.resources.get("tmpdir", ""))]
-    return sorted({it for it in folders if it and not os.path.isabs(it)})
 
 
 def _memory(job: Any) -> int | None:

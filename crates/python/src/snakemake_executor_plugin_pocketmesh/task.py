@@ -1,79 +1,40 @@
-"""The script that runs one command on another device, and the way back for its files.
-
-The script builds a copy of the working folder below the task's own folder, at the same depth, so
-that `..` works. Files return in `out/` under numbers: only this device knows their paths.
-"""
+"""One command as a task. It runs at the path of the working folder, and its files return there."""
 
 import os
 import re
 import shlex
 import shutil
-import tempfile
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from snakemake_interface_common.exceptions import WorkflowError
+NO_LOCALE = "your locale is missing elsewhere, so sort could differ (set LC_ALL=C.UTF-8)"
 
-from .luggage import Luggage, MustStay, outermost
 
-START = r"""set -e
-task=$PWD
-# give PATH NAME: links become copies, since what they lead to does not return. Nothing moves,
-# because one output may be a link to another.
-give() {
-  [ -e "$1" ] || return 0
-  if [ -z "$(find "$1" -type l)" ]; then how=-Rlp; else how=-RLp; fi
-  cp "$how" "$1" "$task/out/$2"
-  taken+=("$1")
-}
-# A second name keeps the log even if the task is killed.
-open_log() { : >>"$1"; ln "$1" "$task/out/$2"; }
-close_log() { [ "$1" -ef "$task/out/$2" ] || [ ! -f "$1" ] || cp -f "$1" "$task/out/$2"; }
-# give_beside PATH NAME: the new files PATH.*, such as an index.
-give_beside() {
-  for file in "$1".*; do
-    [[ " ${taken[*]} " != *" $file "* ]] || continue
-    if [ -f "$file" ] && [ -n "$(find "$file" -cnewer "$task/began")" ]; then
-      cp -Lp "$file" "$task/out/$2${file#"$1"}"
-      taken+=("$file")
-    fi
-  done
-}
-taken=()"""
-
-RUN = r"""if [ -n "$(locale 2>&1 >/dev/null)" ]; then
-  : >"$task/out/no-locale"
-  exit 127
-fi
-: >"$task/began"
-# File times advance in ticks of up to 10 ms.
-sleep 0.02
-TIMEFORMAT='%R %U %S'
-status=0
-{ time bash "$task/command" 2>&3 3>&- </dev/null; } 3>&2 2>"$task/out/time" || status=$?"""
-
-END = r"""rm -rf -- "${taken[@]}" 2>/dev/null || true
-find . ! -type d -cnewer "$task/began" ! -path '*/__pycache__/*' ! -path './.snakemake/*' |
-  head -n 5 >"$task/out/left"
-"""
+class MustStay(Exception):
+    """A job could give another result elsewhere. The message says why."""
 
 
 @dataclass(frozen=True)
 class Task:
-    """One command with all that it needs. Outputs and logs have relative paths."""
+    """Outputs and logs have paths below the working folder."""
 
     name: str
+    identity: str
+    """Changes with its rule, its parameters and its inputs."""
     command: list[str]
     variables: dict[str, str]
     search_path: str
     activation: list[Path]
     """Scripts of conda, which the command's shell reads first."""
-    luggage: Luggage
-    links_inputs: bool
-    folders: list[str]
+    scratch: Path
+    """A folder of its own, which it is sent."""
+    sent: list[str]
     outputs: list[str]
     logs: list[str]
+    touched: list[str]
+    """The outputs that Snakemake creates if the command does not."""
     is_declared: Callable[[str], bool]
     """Whether a path is an output or a log of any job."""
     cores: int
@@ -81,106 +42,78 @@ class Task:
     """In bytes."""
     gpus: int
 
-    def files(self) -> dict[str, str]:
-        """The scripts by their names. The task runs `bash job`."""
-        return {"job": "\n".join(self._job()), "command": "\n".join(self._command())}
+    @property
+    def record(self) -> Path:
+        """Has the identity and the id of its job while that runs. Only a kill leaves it behind."""
+        return self.scratch.with_suffix(".job")
 
-    def take_logs(self, out: Path) -> None:
-        for number, log in enumerate(self.logs):
-            _move(out / f"log{number}", Path(log))
+    def arguments(self) -> list[str]:
+        """The end of its `pocketmesh run`. In a file, no braces of the command get replaced."""
+        script = self.scratch / "job"
+        script.write_text("\n".join(self._script()), errors="surrogateescape")
+        returned = [*self.outputs, *self.logs, self.scratch / "time"]
+        return [
+            *(f"--send={path}" for path in [*self.sent, self.scratch]),
+            *(f"--return={path}" for path in returned),
+            f"--env=PATH={self.search_path}",
+            # A job that fails for a harmless listing only runs here instead.
+            "--env=POCKETMESH_STRICT_LISTINGS=1",
+            *("--", "bash", str(script)),
+        ]
 
-    def take_outputs(self, out: Path) -> None:
-        """Snakemake reports those that are missing."""
-        returned = sorted(out.iterdir())
-        for number, output in enumerate(self._outermost_outputs()):
-            _move(out / str(number), output)
-            for beside in (it for it in returned if it.name.startswith(f"{number}.")):
-                path = f"{output}{beside.name.removeprefix(str(number))}"
-                if beside.is_file() and not self.is_declared(path):
-                    _move(beside, Path(path))
+    def check_files(self, lists: list[Any]) -> None:
+        """Raises `MustStay` unless all that the task has left can take its place here."""
+        for files in lists:
+            returned = list(map(Path, files.get("returned", ())))
+            for link in files.get("links", ()):
+                target = Path(link["target"])
+                is_inside = any(it in Path(link["path"]).parents for it in returned)
+                if not is_inside or target.is_absolute() or ".." in target.parts:
+                    raise MustStay(f"it makes the link {link['path']}, which cannot travel")
+            for file in files["files"]:
+                path = file["path"]
+                is_free = not os.path.lexists(path) and not self.is_declared(path)
+                is_named = any(map(Path(path).is_relative_to, returned))
+                if not (is_named or (is_free and file.get("is_added"))):
+                    raise MustStay(
+                        f"it also writes {path!r}, which would be lost: declare or remove that"
+                    )
 
-    @staticmethod
-    def refuse_strays(out: Path) -> None:
-        """Only outputs and logs come back, since a lender must not choose which files change."""
-        if left := _read(out / "left").splitlines():
-            names = ", ".join(repr(it.removeprefix("./")) for it in left)
-            raise MustStay(f"it also writes {names}, which would be lost: declare or remove that")
+    def take_logs(self, result: Path) -> None:
+        """Moves the logs of a task that has failed to their places, from a folder of its files."""
+        for log in self.logs:
+            source = result / log
+            # At another place, a link could lead to any file of this device.
+            is_linked = source.resolve() != result.resolve() / log
+            if (
+                source.exists()
+                and not is_linked
+                and not any(map(Path.is_symlink, source.rglob("*")))
+            ):
+                shutil.move(source, log)
 
-    @staticmethod
-    def what_is_missing(out: Path) -> str:
-        """For a task that has ended with exit code 127."""
-        if (out / "no-locale").exists():
-            return "your locale is missing elsewhere, so `sort` could differ (set LC_ALL=C.UTF-8)"
-        return "a program is missing elsewhere"
-
-    @staticmethod
-    def seconds(out: Path) -> tuple[float, float]:
+    def seconds(self) -> tuple[float, float]:
         """The command's wall time and processor time."""
-        found = re.findall(r"\d+[.,]\d+", _read(out / "time"))[-3:]
+        text = ""
+        if (file := self.scratch / "time").is_file():
+            with file.open(errors="replace") as opened:
+                text = opened.read(4096)
+        found = re.findall(r"\d+[.,]\d+", text)[-3:]
         wall, *processor = [float(it.replace(",", ".")) for it in found] or [0.0]
         return wall, sum(processor)
 
-    def _outermost_outputs(self) -> list[Path]:
-        return outermost(Path(os.path.normpath(it)) for it in self.outputs)
-
-    def _job(self) -> Iterator[str]:
-        yield START
-        here = f"work{Path.cwd()}"
-        yield _line("mkdir", "-p", here)
-        yield _line("cd", here)
-        copies = self.luggage.copies
-        for path in outermost([*self.luggage.links, *copies]):
-            yield _line("mkdir", "-p", f"./{path.parent}")
-            if path in self.luggage.links:
-                yield _line("ln", "-s", self.luggage.links[path], f"./{path}")
-            else:
-                yield _line(
-                    "cp", "-RLs" if self.links_inputs else "-RLp", copies[path], f"./{path}"
-                )
-        yield _line("mkdir", "-p", ".", *(f"./{it}" for it in self.folders))
-        logs = [(f"./{log}", f"log{number}") for number, log in enumerate(self.logs)]
-        yield from (_line("open_log", *it) for it in logs)
-        yield from (_line("export", f"{name}={value}") for name, value in self._locale())
-        yield RUN
-        yield from (_line("close_log", *it) for it in logs)
-        yield '[ "$status" = 0 ] || exit "$status"'
-        yield f"taken+=({shlex.join(path for path, _ in logs)})"
-        outputs = [(f"./{path}", number) for number, path in enumerate(self._outermost_outputs())]
-        yield from (_line("give", *it) for it in outputs)
-        yield from (_line("give_beside", *it) for it in outputs)
-        yield END
-
-    def _locale(self) -> list[tuple[str, str]]:
-        return [it for it in self.variables.items() if it[0].startswith(("LANG", "LC_"))]
-
-    def _command(self) -> Iterator[str]:
-        yield f'export PATH={shlex.quote(self.search_path)}:"$PATH"'
+    def _script(self) -> Iterator[str]:
+        yield _line("export", f"PATH={self.search_path}")
         yield 'export TMP="$TMPDIR" TEMP="$TMPDIR" TEMPDIR="$TMPDIR"'
         yield from (_line("export", f"{name}={value}") for name, value in self.variables.items())
+        yield f'[ -z "$(locale 2>&1 >/dev/null)" ] || {{ echo "{NO_LOCALE}" >&2; exit 127; }}'
         yield from (_line(".", it) for it in self.activation)
-        yield _line("exec", *self.command)
+        yield "TIMEFORMAT='%R %U %S'"
+        timed = f"time {_line(*self.command)} 2>&3 3>&- </dev/null"
+        yield f"{{ {timed}; }} 3>&2 2>{_line(self.scratch / 'time')} || exit"
+        for path in map(_line, self.logs + self.touched):
+            yield f"[ -e {path} ] || : >{path}"
 
 
 def _line(*words: object) -> str:
     return shlex.join(map(str, words))
-
-
-def _read(file: Path) -> str:
-    if file.is_symlink() or not file.is_file():
-        return ""
-    with file.open(errors="replace") as text:
-        return text.read(4096)
-
-
-def _move(source: Path, target: Path) -> None:
-    if source.is_symlink():
-        # The script returns none. At another place, it could lead to any file of this device.
-        raise WorkflowError(f"the device returned a link for {target}")
-    if source.is_dir():
-        target.mkdir(exist_ok=True)
-        for child in source.iterdir():
-            _move(child, target / child.name)
-    elif source.exists():
-        # Another file system needs a copy, and no job may see half of that.
-        with tempfile.TemporaryDirectory(prefix=".pocketmesh.", dir=target.parent) as near:
-            os.replace(shutil.move(source, near), target)

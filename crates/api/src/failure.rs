@@ -64,7 +64,7 @@ pub enum Code {
     Invalid,
     /// The program is not a WebAssembly core module, or does not validate.
     BadProgram,
-    /// The program imports a function that no peer provides.
+    /// The program imports a memory, a table or a global, which no peer provides.
     UnknownImport,
     /// The input is empty, so there are no tasks.
     EmptyInput,

@@ -25,6 +25,10 @@ pub const ENGINE_VERSION: &str = "48.0.12";
 /// outcomes and the fuel in `tests/recorded`.
 const REFERENCE_ENGINE: &str = "48.0.8";
 
+/// The limit on a program when the profile got its id. A higher limit admits more programs and
+/// changes no outcome, so the id stays.
+const REFERENCE_PROGRAM_BYTES: u64 = 64 << 20;
+
 /// Native stack for WebAssembly frames. It is deep enough for parsers and interpreters, and half of
 /// the smallest thread stack that [`Engine::run`](crate::Engine::run) may be called on.
 pub(crate) const WASM_STACK_BYTES: usize = 1 << 20;
@@ -188,7 +192,7 @@ fn description() -> String {
         "grow={GROW_FUEL} memory=1/{} bulk={BULK_FUEL} throw={THROW_FUEL}\n",
         limiter::BYTES_PER_FUEL
     );
-    text += &format!("program-bytes {}\n", limits::PROGRAM_BYTES_MAX);
+    text += &format!("program-bytes {}\n", REFERENCE_PROGRAM_BYTES);
     text += &shape::description();
     text += &format!("warm-up {} keeps=memory\n", snapshot::WARM_UP);
     text += &trap::description();

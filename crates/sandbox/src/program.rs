@@ -47,7 +47,7 @@ pub enum ProgramError {
         ask_at = proposal::ASK_AT
     )]
     Proposal(Proposal),
-    /// An import that is not a function of WASI preview 1.
+    /// An import of a memory, a table, a global or a tag.
     #[error(
         "the program imports `{}` from `{}`, which the mesh does not offer: build it for \
          wasm32-wasip1",
@@ -258,14 +258,18 @@ pub(crate) fn check_beginning(len: u64, beginning: &[u8]) -> Result<(), ProgramE
     }))
 }
 
-/// Finds everything that a module imports.
+/// Finds everything that a module imports. A function that the host lacks traps when it is called:
+/// many programs import some that they never use.
 pub(crate) fn check_imports(
     module: &Module,
     linker: &Linker<Host>,
 ) -> Result<InstancePre<Host>, ProgramError> {
-    linker
-        .instantiate_pre(module)
-        .map_err(|error| import_error(&error))
+    let ready = linker.instantiate_pre(module).or_else(|_| {
+        let mut lenient = linker.clone();
+        lenient.define_unknown_imports_as_traps(module)?;
+        lenient.instantiate_pre(module)
+    });
+    ready.map_err(|error| import_error(&error))
 }
 
 /// Distinguishes an unknown import from a known one of the wrong type.

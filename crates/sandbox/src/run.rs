@@ -16,7 +16,9 @@ use crate::wasi::{self, Host};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel};
 use std::time::{Duration, Instant};
-use wasmtime::{AsContextMut, Instance, Store, ThrownException, Trap, UpdateDeadline};
+use wasmtime::{
+    AsContextMut, Instance, Store, ThrownException, Trap, UnknownImportError, UpdateDeadline,
+};
 
 /// How far the engine's epoch may advance before a task checks its deadline again.
 const EPOCHS_BETWEEN_CHECKS: u64 = 1;
@@ -259,7 +261,7 @@ fn instantiate(program: &Program, store: &mut Store<Host>) -> wasmtime::Result<I
     let instance = program.ready().instantiate(&mut *store).map_err(|error| {
         // If the start function ran, the error is a trap or comes from the host. Only otherwise can
         // a refused memory be the reason.
-        let ran = error.is::<Trap>() || error.is::<Termination>() || error.is::<ThrownException>();
+        let ran = error.is::<Trap>() || error.is::<Termination>() || is_other_trap(&error);
         store
             .data_mut()
             .limiter()
@@ -311,7 +313,7 @@ fn classify(result: wasmtime::Result<()>) -> Result<Exit, Failure> {
         Some(Termination::Host(fault)) => return Err(Failure::Host(fault.clone())),
         None => {}
     }
-    if error.is::<ThrownException>() {
+    if is_other_trap(&error) {
         return Ok(Exit::Trap);
     }
     match error.downcast_ref::<Trap>() {
@@ -320,6 +322,12 @@ fn classify(result: wasmtime::Result<()>) -> Result<Exit, Failure> {
         Some(trap) if is_deterministic(*trap) => Ok(Exit::Trap),
         _ => Err(host_fault(error)),
     }
+}
+
+/// Whether the program has thrown an exception that nothing catches, or called a function that the
+/// host lacks. The engine has no [`Trap`] for these.
+fn is_other_trap(error: &wasmtime::Error) -> bool {
+    error.is::<ThrownException>() || error.is::<UnknownImportError>()
 }
 
 /// Whether every machine ends the program with this trap: the WebAssembly specification prescribes

@@ -106,7 +106,7 @@ impl SealedConfig {
             backend: Backend::Cranelift,
             scarce_address_space: false,
             memory: limits::TASK_MEMORY_BYTES_MAX,
-            compile_time: Duration::from_secs(1200),
+            compile_time: Duration::from_secs(2400),
             compile_memory: 3 << 30,
             files_memory: u64::MAX,
             is_builtin: |_| false,

@@ -6,7 +6,7 @@
 
 use crate::task::Written;
 use std::io::{Cursor, Write};
-use wasmtime::{FrameInfo, ThrownException, Trap, WasmBacktrace};
+use wasmtime::{FrameInfo, ThrownException, Trap, UnknownImportError, WasmBacktrace};
 
 /// How many running functions are looked at, the innermost first. A panic in Rust takes about
 /// thirteen before the function that is to blame.
@@ -40,7 +40,7 @@ pub(crate) fn describe(error: &wasmtime::Error) -> Option<String> {
         Some(Trap::AllocationTooLarge) => "wasm trap: no memory left for an exception".to_owned(),
         Some(trap) => trap.to_string(),
         None if error.is::<ThrownException>() => "wasm trap: uncaught exception".to_owned(),
-        None => return None,
+        None => describe_import(error.downcast_ref()?),
     };
     let backtrace = error.downcast_ref::<WasmBacktrace>();
     let functions = backtrace.map(WasmBacktrace::frames).unwrap_or_default();
@@ -54,6 +54,11 @@ pub(crate) fn describe(error: &wasmtime::Error) -> Option<String> {
     }
     line.push('\n');
     Some(line)
+}
+
+fn describe_import(import: &UnknownImportError) -> String {
+    let [module, name] = [import.module(), import.name()].map(readable);
+    format!("wasm trap: call of the missing import `{name}` from `{module}`")
 }
 
 fn name_of(function: &FrameInfo) -> String {

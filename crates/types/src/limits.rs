@@ -19,8 +19,8 @@ pub const INLINE_BYTES_MAX: usize = 4 << 10;
 /// How much of a task's standard output is passed on while it runs. Nobody pays for these bytes,
 /// and both daemons hold them in memory. Guess: ten thousand tokens of a chat.
 pub const PROVISIONAL_BYTES_MAX: usize = 256 << 10;
-/// The size of a program: twice what the largest interpreters compiled to WASI need.
-pub const PROGRAM_BYTES_MAX: u64 = 64 << 20;
+/// The size of a program. The largest published one that we know, Yosys, has 78 MiB.
+pub const PROGRAM_BYTES_MAX: u64 = 128 << 20;
 /// The size of a blob. A blob is checked as a whole before it becomes visible, so this limits a
 /// temporary file.
 pub const BLOB_BYTES_MAX: u64 = 1 << 30;

@@ -58,6 +58,8 @@ fn advice_for(task: &FailedTask) -> Option<&'static str> {
         Some("a task wrote too much: raise `--output-limit`, or write at most 4,096 files")
     } else if LACK_OF_MEMORY.iter().any(|words| said.contains(words)) {
         Some("a task ran out of memory: raise the limit with `--memory`")
+    } else if has_ended(Exit::Trap) && said.contains("call of the missing import") {
+        Some("the program needs more than WASI preview 1: build it for `wasm32-wasip1`")
     } else if has_ended(Exit::Trap) && !said.contains("panicked at") {
         Some("a trap can mean a lack of memory: `--memory` raises the limit")
     } else {
@@ -141,6 +143,11 @@ mod tests {
             ),
             (Exit::Code(1), "MemoryError", Some("--memory")),
             (Exit::Trap, "", Some("--memory")),
+            (
+                Exit::Trap,
+                "wasm trap: call of the missing import `fork` from `env` in main",
+                Some("wasm32-wasip1"),
+            ),
             (
                 Exit::Trap,
                 "thread 'main' panicked at src/main.rs:2:5",

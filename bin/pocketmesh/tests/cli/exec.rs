@@ -60,17 +60,17 @@ fn a_program_is_compiled_for_the_first_exec_only() {
 }
 
 #[test]
-fn a_program_with_an_unknown_import_is_not_compiled() {
+fn a_program_that_imports_a_memory_is_not_compiled() {
     let place = Place::cold();
     let wasm = [
         MODULE,
         b"\x01\x04\x01\x60\0\0",
-        b"\x02\x0c\x01\x03env\x04fork\0\0",
+        b"\x02\x0d\x01\x03env\x04heap\x02\0\x01",
     ];
     let program = place.file("a.wasm", wasm.concat());
     place
         .run(&["exec", &program])
-        .fails(2, &["imports `env` `fork`"]);
+        .fails(2, &["imports `env` `heap`"]);
     assert!(names(&place.path(CACHE)).is_empty());
 }
 

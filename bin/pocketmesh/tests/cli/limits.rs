@@ -18,8 +18,8 @@ fn a_large_file_is_refused_before_it_is_read_or_uploaded() {
     let _daemon = LoneDaemon::start(&place);
     sparse(&place, "big", 1 << 40);
     for (line, limit, remedy) in [
-        ("run big", "64 MiB", "strip it"),
-        ("run a.wasm --reduce big", "64 MiB", "strip it"),
+        ("run big", "128 MiB", "strip it"),
+        ("run a.wasm --reduce big", "128 MiB", "strip it"),
         ("run a.wasm -i big", "1 GiB", "--split"),
         ("run a.wasm -i big:data", "8 GiB", "several files"),
         ("run a.wasm -i big --split lines=1", "1 GiB", "bytes=SIZE"),

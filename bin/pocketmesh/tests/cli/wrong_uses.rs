@@ -48,7 +48,7 @@ fn place() -> Place {
         ("library.wasm", "(module)"),
         (
             "web.wasm",
-            r#"(module (import "env" "f" (func)) (func (export "_start")))"#,
+            r#"(module (import "env" "f" (memory 1)) (func (export "_start")))"#,
         ),
     ] {
         place.file(name, wat::parse_str(text).expect("well-formed"));

@@ -43,24 +43,27 @@ fn garbage_after_a_valid_header_is_invalid() {
 }
 
 #[test]
-fn an_unknown_import_is_refused_by_name() {
-    for (module, name) in [
-        ("env", "main"),
-        ("wasi_snapshot_preview1", "fd_open"),
-        ("wasi_unstable", "proc_exit"),
-    ] {
-        let wasm = wat(&format!(
-            r#"(module (import "{module}" "{name}" (func)) (func (export "_start")))"#
-        ));
-        let expected = ProgramError::Import {
-            module: module.into(),
-            name: name.into(),
+fn an_unknown_function_traps_by_name_when_it_is_called() {
+    for (module, name) in [("env", "system"), ("wasi_snapshot_preview1", "fd_open")] {
+        let ending = |body: &str| {
+            let text = format!(
+                r#"(module (import "{module}" "{name}" (func $f))
+                    (func $main (export "_start") {body}))"#
+            );
+            outcome(&wat(&text), task())
         };
-        assert_eq!(refusal(&wasm), expected);
-        assert!(
-            expected.to_string().contains(name) && expected.to_string().contains("wasm32-wasip1")
+        assert_eq!(ending("").outcome.exit, Exit::Code(0));
+        let called = ending("(call $f)");
+        assert_eq!(called.outcome.exit, Exit::Trap);
+        assert_eq!(
+            String::from_utf8_lossy(&called.written.stderr),
+            format!("wasm trap: call of the missing import `{name}` from `{module}` in main\n")
         );
     }
+}
+
+#[test]
+fn an_imported_memory_is_refused_by_name() {
     let memory = wat(r#"(module (import "env" "memory" (memory 1)) (func (export "_start")))"#);
     assert!(matches!(refusal(&memory), ProgramError::Import { name, .. } if name == "memory"));
 }

@@ -149,7 +149,7 @@ fn a_refused_program_is_never_compiled() {
     let notes = directory.path().join("notes");
     let args = ["fake", "relay", notes.to_str().expect("a UTF-8 path")];
     let noted = || std::fs::read_to_string(&notes).expect("notes");
-    let bad = crate::rig::wat(r#"(module (import "env" "f" (func)) (func (export "_start")))"#);
+    let bad = crate::rig::wat(r#"(module (import "env" "f" (memory 1)) (func (export "_start")))"#);
     let good = guest("noop");
     let sealed = start(config(1, &args), &[&bad, &good]);
     let refused = refusal(&sealed, &bad, &task().limits);
@@ -169,7 +169,7 @@ fn a_refused_program_is_never_compiled() {
 fn refusals_are_explained_as_without_a_sealed_process() {
     let limits = task().limits;
     let modules = [
-        r#"(module (import "env" "system" (func)) (func (export "_start")))"#,
+        r#"(module (import "env" "system" (memory 1)) (func (export "_start")))"#,
         r#"(module (import "wasi_snapshot_preview1" "fd_read" (func)) (func (export "_start")))"#,
         r#"(module (func (export "main")))"#,
         r#"(module (memory i64 1) (func (export "_start")))"#,

@@ -1,6 +1,6 @@
 //! Programs that import what does not exist, import with the wrong type, or have no valid `_start`.
 
-use crate::animal::{Animal, DONE, End, Expect, Refusal};
+use crate::animal::{Animal, DONE, End, Expect, Refusal, TRAP};
 use wasm_encoder::{EntityType, ImportSection, Module, TypeSection};
 
 const UNKNOWN: End = End::Refused(Refusal::Import);
@@ -19,7 +19,7 @@ fn importing(name: &str, module: &str, item: &str, what: &str, end: End) -> Anim
 }
 
 fn unknown_names() -> Vec<Animal> {
-    let unknown = |name, module, item, what| importing(name, module, item, what, UNKNOWN);
+    let unknown = |name, module, item, what| importing(name, module, item, what, DONE);
     vec![
         unknown(
             "of an unknown module",
@@ -46,7 +46,12 @@ fn unknown_names() -> Vec<Animal> {
             "thread-spawn",
             "func (param i32) (result i32)",
         ),
-        unknown("of a memory", "env", "memory", "memory 1"),
+        importing("of a memory", "env", "memory", "memory 1", UNKNOWN),
+        Animal::text(
+            "imports/of an unknown function that the start section calls",
+            r#"(module (import "env" "f" (func $f)) (start $f) (func (export "_start")))"#,
+            TRAP,
+        ),
         unknown("of no name at all", "", "", "func"),
         unknown("of a name with a zero in it", WASI, "fd_write\\00", "func"),
         unknown(
@@ -58,7 +63,7 @@ fn unknown_names() -> Vec<Animal> {
         Animal::made(
             "imports/of names of 100,000 bytes",
             || long_names(100_000),
-            Expect::Always(UNKNOWN),
+            Expect::Always(NO_START),
         ),
         Animal::made(
             "imports/of names longer than any engine takes",

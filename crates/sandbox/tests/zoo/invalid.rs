@@ -6,7 +6,6 @@ use crate::animal::{
 
 const NOT_WASM: End = End::Refused(Refusal::NotWasm);
 const NO_START: End = End::Refused(Refusal::NoStart);
-const UNKNOWN_IMPORT: End = End::Refused(Refusal::Import);
 const WRONG_TYPE: End = End::Refused(Refusal::ImportType);
 const MAGIC: &[u8] = b"\0asm\x01\0\0\0";
 /// The sections of the smallest command: the type `() -> ()`, and one function of it, exported as
@@ -330,10 +329,9 @@ const FLIPPED: &[(End, usize)] = &[
     (NOT_WASM, 51),
     (INVALID, 953),
     (OFF, 19),
-    (UNKNOWN_IMPORT, 342),
     (WRONG_TYPE, 21),
     (NO_START, 30),
-    (TRAP, 99),
+    (TRAP, 441),
     (OUT_OF_FUEL, 3),
     (DONE, 3),
     (code(1), 3),
@@ -346,9 +344,8 @@ const REPLACED: &[(End, usize)] = &[
     (NOT_WASM, 51),
     (INVALID, 1213),
     (OFF, 14),
-    (UNKNOWN_IMPORT, 194),
     (NO_START, 21),
-    (TRAP, 83),
+    (TRAP, 277),
     (OUT_OF_FUEL, 2),
     (code(5), 418),
     (code(-14), 1),

@@ -424,6 +424,7 @@ fn job_of(plan: &JobGroup, job_group: u16, number: usize, epoch: UnixTime) -> Jo
             },
         },
         input_name: String::new(),
+        folder: None,
         tasks: plan.tasks,
         first_index: 0,
         check: None,

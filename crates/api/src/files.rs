@@ -1,6 +1,6 @@
 //! Files in requests and answers. A file is named here; its bytes are a blob.
 
-use pocketmesh_types::BlobId;
+use pocketmesh_types::{BlobId, Lookups};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -53,19 +53,28 @@ pub struct TaskFiles {
     /// The paths of empty folders.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub folders: Vec<String>,
-    /// If a native task has succeeded: the paths that its job wants back below the working folder.
+    /// If the task has succeeded: the paths that its job wants back below the working folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned: Vec<String>,
+    /// What a sandboxed task has looked for in its working folder. If its owner has one of these
+    /// paths, a local run may give another result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lookups: Option<Lookups>,
 }
 
 /// Where the owner has a job's program, or one of its files. No other peer learns this.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Origin {
-    /// The path relative to `/in`. Empty for the program.
+    /// The path relative to `/in`. Empty for the program, and `.` for the working folder.
     pub place: String,
     /// The absolute path on the owner's device. The daemon never opens it.
     pub path: String,
     /// What the file held when the job was submitted.
     pub blob: BlobId,
+}
+
+impl Origin {
+    /// The place of the folder from which a sandboxed job was submitted. It has no blob.
+    pub const WORKING_FOLDER: &str = ".";
 }

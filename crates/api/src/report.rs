@@ -64,6 +64,14 @@ pub struct Report {
     /// The folder below which a native job wants paths back. Absent if it returns none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub working_folder: Option<String>,
+    /// If a sandboxed job returns paths: the time after which a change to one of them is newer than
+    /// its task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub returns_since: Option<UnixTime>,
+    /// Whether the list of files has `lookups` for any task. No daemon judges these. The command
+    /// line does, and counts the tasks that have missed a file as failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lookups: bool,
     pub workers: Vec<WorkerRow>,
     /// The first thousand tasks that did not succeed.
     pub failed: Vec<FailedTask>,

@@ -4,7 +4,8 @@ use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
 use crate::{Chance, InputFile, Promise, Spending, verification::PolicyJson};
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits, limits,
+    BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, WorkingFolder, job::TaskLimits,
+    limits,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -44,10 +45,16 @@ pub struct SubmitJob {
     /// specs/protocol/native.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native: Option<Box<Native>>,
+    /// Makes sandboxed tasks start among `files`, and gives them rows and paths to return. The
+    /// list of a task's files then says what it has looked for in vain, which the client has to
+    /// judge. specs/protocol/working-folder.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<Box<WorkingFolder>>,
     /// The arguments after the program's name. `{index}` becomes the task's index. If `input_name`
     /// is set, `{input}` becomes the path of the task's input. `{{index}}` becomes `{index}`: see
     /// [`placeholder`](pocketmesh_types::placeholder). If the job has sources, `{input.path}`
-    /// becomes the name of the task's source, and `{input.name}` its part after the last `/`.
+    /// becomes the name of the task's source, `{input.name}` its part after the last `/`, and
+    /// `{input.stem}` that part without its extension. Any other `{input.…}` is refused.
     #[serde(default)]
     pub args: Vec<String>,
     /// Environment variables, in this order.

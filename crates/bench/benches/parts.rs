@@ -154,6 +154,7 @@ fn sandbox(criterion: &mut Criterion) {
                 stdin: vec![1; 64].into(),
                 files: Arc::default(),
                 input_name: String::new(),
+                folder: None,
                 tap: None,
                 limits: TaskLimits::default(),
                 epoch: UnixTime(0),

@@ -35,6 +35,7 @@ fn main() -> anyhow::Result<()> {
         stdin: input.into(),
         files: files.into(),
         input_name: String::new(),
+        folder: None,
         tap: None,
         limits: TaskLimits {
             fuel: Fuel(1 << 50),

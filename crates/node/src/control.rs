@@ -41,6 +41,7 @@ mod submit;
 mod support;
 mod tasks;
 mod why;
+mod working_folder;
 
 pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;

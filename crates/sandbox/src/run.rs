@@ -12,7 +12,7 @@ use crate::snapshot::Snapshot;
 use crate::task::{Ended, Failure, Task};
 use crate::trap;
 use crate::wasi::Means;
-use crate::wasi::{self, Host};
+use crate::wasi::{self, Host, Unfit};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{Exit, Fuel};
 use std::time::{Duration, Instant};
@@ -22,6 +22,9 @@ use wasmtime::{
 
 /// How far the engine's epoch may advance before a task checks its deadline again.
 const EPOCHS_BETWEEN_CHECKS: u64 = 1;
+
+/// How a task ends whose program has succeeded without the right files, as a native one does.
+const FLAWED: Exit = Exit::Code(125);
 
 /// Why a host function ended the program instead of returning to it.
 #[derive(Debug, thiserror::Error)]
@@ -200,9 +203,13 @@ fn finish(
     } else {
         Fuel(limit.0.saturating_sub(left))
     };
-    let (mut written, fits) = store.into_data().into_written();
-    let exit = if fits { exit } else { Exit::OutputLimit };
-    let fuel = match trap_line.filter(|_| exit == Exit::Trap) {
+    let (mut written, fit) = store.into_data().into_written(exit);
+    let (exit, last_line) = match fit {
+        Ok(()) => (exit, trap_line.filter(|_| exit == Exit::Trap)),
+        Err(Unfit::TooLarge) => (Exit::OutputLimit, None),
+        Err(Unfit::Flawed(flaw)) => (FLAWED, Some(format!("pocketmesh: {flaw}\n"))),
+    };
+    let fuel = match last_line {
         Some(line) => {
             trap::append(&mut written, &line, limits.output);
             // A program can trap before fuel is counted, but no outcome has output without fuel.

@@ -225,6 +225,7 @@ fn task() -> Task {
         stdin: Stdin::default(),
         files: Arc::default(),
         input_name: String::new(),
+        folder: None,
         tap: None,
         limits: TaskLimits {
             fuel: Fuel(1_000_000),

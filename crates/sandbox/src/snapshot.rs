@@ -9,8 +9,8 @@ use crate::contents::{self, Contents};
 use crate::mappings::{Mappings, PAGE};
 use crate::shared_bytes::SharedBytes;
 use crate::task::{Stdin, Task};
-use crate::wasi::{self, Host};
-use pocketmesh_types::{BlobId, Fuel, Hash, UnixTime};
+use crate::wasi::{self, Host, Recorder};
+use pocketmesh_types::{BlobId, Fuel, Hash, TaskFolder, UnixTime};
 use std::sync::Arc;
 use std::time::Duration;
 use wasmtime::{AsContextMut, Instance, Store};
@@ -36,6 +36,10 @@ pub(crate) fn warm_up_task(task: &Task) -> Task {
         stdin: Stdin::default(),
         files: Arc::clone(&task.files),
         input_name: String::new(),
+        folder: task.folder.as_ref().map(|folder| TaskFolder {
+            returns: Vec::new(),
+            ..folder.clone()
+        }),
         tap: None,
         limits: task.limits,
         epoch: UnixTime(0),
@@ -54,6 +58,11 @@ pub(crate) fn key(program: BlobId, task: &Task) -> BlobId {
         limits.as_flattened(),
         task.name.as_bytes(),
     ];
+    let folder = task
+        .folder
+        .as_ref()
+        .map(|folder| format!("{}/{}", folder.records_lookups, folder.left_out.join("/")));
+    parts.push(folder.as_deref().unwrap_or_default().as_bytes());
     for (name, value) in &task.env {
         parts.extend([name.as_bytes(), value.as_bytes()]);
     }
@@ -66,6 +75,8 @@ pub(crate) struct Snapshot {
     fuel_left: Fuel,
     /// How long the program has slept so far, in nanoseconds.
     slept: u64,
+    /// What the program has looked for so far. Every task that starts here relies on that.
+    lookups: Option<Arc<Recorder>>,
     /// The size of the memory.
     pages: u64,
     extents: Arc<[Extent]>,
@@ -108,6 +119,7 @@ impl Snapshot {
         Ok(Self {
             fuel_left: Fuel(store.get_fuel()?),
             slept: store.data().clocks.total_sleep(),
+            lookups: store.data().lookups.clone().map(Arc::new),
             pages: memory.size(store),
             extents: extents.into(),
             own,
@@ -120,6 +132,7 @@ impl Snapshot {
         Ok(Self {
             fuel_left: Fuel(store.get_fuel()?),
             slept: store.data().clocks.total_sleep(),
+            lookups: store.data().lookups.clone().map(Arc::new),
             ..self.clone()
         })
     }
@@ -154,6 +167,7 @@ impl Snapshot {
         wasi::charge(store.as_context_mut(), 0)?;
         let (bytes, host) = memory.data_and_store_mut(store);
         host.clocks.resume(self.slept);
+        host.lookups = self.lookups.as_deref().cloned();
         for extent in self.extents.iter() {
             let source = match extent.source {
                 Source::Own => &self.own,

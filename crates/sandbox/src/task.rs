@@ -3,7 +3,7 @@
 use crate::{LoadError, SharedBytes, Tap};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree, TreeError};
-use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, UnixTime};
+use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, TaskFolder, UnixTime};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +23,8 @@ pub struct Task {
     /// If not empty, standard input is also available as a file of this name under `/in`. It hides
     /// a file of the tree with the same name.
     pub input_name: String,
+    /// If set, the program also finds the files in `/`, where it starts.
+    pub folder: Option<TaskFolder>,
     /// Sees the standard streams early. The outcome does not depend on it.
     pub tap: Option<Tap>,
     pub limits: TaskLimits,

@@ -13,6 +13,7 @@ mod files;
 mod guest;
 mod host;
 mod kernels;
+mod lookups;
 mod paths;
 mod poll;
 mod process;
@@ -24,8 +25,9 @@ mod tree;
 mod vectors;
 
 pub(crate) use guest::charge;
-pub(crate) use host::Host;
+pub(crate) use host::{Host, Unfit};
 pub(crate) use kernels::{KERNELS, Means};
+pub(crate) use lookups::Recorder;
 pub use tree::input_bytes;
 
 use pocketmesh_types::limits;

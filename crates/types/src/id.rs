@@ -195,6 +195,11 @@ impl ProfileId {
         self == self.marked(Self::DET_4)
     }
 
+    /// Whether `{input.stem}` is among the names of inputs, as it is from `det-4` on.
+    pub fn has_input_stems(self) -> bool {
+        self.has_clock_offsets()
+    }
+
     /// Whether a sandbox with this profile can run a job with that one.
     pub fn covers(self, job: Self) -> bool {
         self.without_input_names(job).is_some()

@@ -2,7 +2,12 @@
 
 use crate::{
     BlobId, Bytes, Credits, Exit, Fuel, Native, Output, PerGib, Placeholder, Price, ProfileId,
-    Tariff, UnixTime, limits, native::InvalidNative, parts, placeholder, tree,
+    Tariff, UnixTime, WorkingFolder, limits,
+    native::InvalidNative,
+    parts,
+    placeholder::{self, Row},
+    tree,
+    working_folder::{self, InvalidFolder},
 };
 use alloc::{boxed::Box, format, string::String, string::ToString, vec::Vec};
 use core::time::Duration;
@@ -26,6 +31,9 @@ pub struct JobSpec {
     /// specs/protocol/native.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native: Option<Box<Native>>,
+    /// If set, sandboxed tasks also find `files` in the folder where they start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<Box<WorkingFolder>>,
     /// The checking program, which auditors run instead of the program.
     /// specs/protocol/verification.md §11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -292,6 +300,28 @@ max = limits::TASKS_PER_JOB_MAX / 2
     Limit(&'static str, &'static str, u64, u64),
     #[error(transparent)]
     Native(#[from] InvalidNative),
+    #[error(transparent)]
+    Folder(#[from] InvalidFolder),
+    #[error(
+        "there is no `{{{0}}}`: write `{{input.name}}`, `{{input.stem}}` or `{{input.path}}`, or \
+         `{{ {0} }}` if the braces belong to a script"
+    )]
+    UnknownName(String),
+}
+
+/// Whether a task that ended like this has succeeded, in a job with these [`JobSpec::ok_codes`].
+pub fn is_success(exit: Exit, ok_codes: &[i32]) -> bool {
+    match exit {
+        Exit::Code(code) if ok_codes.is_empty() => code == 0,
+        Exit::Code(code) => ok_codes.contains(&code),
+        Exit::Trap | Exit::OutOfFuel | Exit::OutputLimit => false,
+    }
+}
+
+/// Fails if one of the arguments and paths of a new job has a misspelt `{input.…}`.
+pub fn check_names<'a>(mut texts: impl Iterator<Item = &'a String>) -> Result<(), Invalid> {
+    let unknown = texts.find_map(|text| placeholder::unknown_name(text));
+    unknown.map_or(Ok(()), |word| Err(Invalid::UnknownName(word.into())))
 }
 
 /// Fails if arguments and variables, with `names_len` bytes of names, do not fit into a job.
@@ -390,6 +420,9 @@ impl JobSpec {
             &self.args,
             &self.env,
         )?;
+        if let Some(folder) = &self.folder {
+            folder.check(self)?;
+        }
         let Some(native) = &self.native else {
             return self.limits.check();
         };
@@ -400,6 +433,35 @@ impl JobSpec {
     /// Whether the tasks are commands, which run outside the sandbox.
     pub fn is_native(&self) -> bool {
         self.native.is_some()
+    }
+
+    /// Whether each task's input is a row of a table.
+    pub fn has_rows(&self) -> bool {
+        self.native.as_ref().is_some_and(|native| native.rows)
+            || self.folder.as_ref().is_some_and(|folder| folder.rows)
+    }
+
+    /// The paths that its tasks return, with their placeholders.
+    pub fn returns(&self) -> &[String] {
+        match (&self.native, &self.folder) {
+            (Some(native), _) => &native.returns,
+            (None, Some(folder)) => &folder.returns,
+            (None, None) => &[],
+        }
+    }
+
+    /// The same for the task with this row, in their plain form.
+    pub fn returns_of(&self, row: &Row) -> Result<Vec<String>, Invalid> {
+        Ok(match &self.native {
+            Some(native) => native.returns_of(row)?,
+            None => working_folder::returns_of(self.returns(), row)?,
+        })
+    }
+
+    /// All paths of its owner that the job names, with their placeholders.
+    pub fn paths(&self) -> impl Iterator<Item = &String> {
+        let sent = self.native.iter().flat_map(|native| &native.sent);
+        sent.flat_map(|sent| &sent.paths).chain(self.returns())
     }
 
     /// Whether what its tasks save reaches their next runs.
@@ -421,6 +483,10 @@ impl JobSpec {
     pub fn for_reduction(&self) -> Self {
         let mut job = self.clone();
         job.native = None;
+        if let Some(folder) = &mut job.folder {
+            folder.rows = false;
+            folder.returns.clear();
+        }
         job.limits.wall_ms = job.limits.wall_ms.min(limits::TASK_WALL_MS_MAX);
         job
     }
@@ -486,11 +552,7 @@ impl JobSpec {
 
     /// Whether a task that ended like this has succeeded.
     pub fn is_success(&self, exit: Exit) -> bool {
-        match exit {
-            Exit::Code(code) if self.ok_codes.is_empty() => code == 0,
-            Exit::Code(code) => self.ok_codes.contains(&code),
-            Exit::Trap | Exit::OutOfFuel | Exit::OutputLimit => false,
-        }
+        is_success(exit, &self.ok_codes)
     }
 
     /// The arguments of one task, with its [placeholders](crate::placeholder) filled in.
@@ -508,10 +570,12 @@ impl JobSpec {
             Placeholder::Index => index.as_str(),
             Placeholder::Input => input.as_str(),
         };
-        self.args
-            .iter()
-            .map(|arg| placeholder::fill(arg, value_of))
-            .collect()
+        let args = self.args.iter().map(|arg| placeholder::fill(arg, value_of));
+        if self.profile.has_input_names() && !self.profile.has_input_stems() {
+            // The pass that fills in the names knows no profile.
+            return args.map(|arg| placeholder::escape_stem(&arg)).collect();
+        }
+        args.collect()
     }
 
     /// The time limit of a task.

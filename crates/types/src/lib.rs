@@ -18,6 +18,7 @@ pub mod gossip;
 pub mod id;
 pub mod job;
 pub mod limits;
+pub mod lookups;
 pub mod merkle;
 pub mod mode;
 pub mod native;
@@ -37,6 +38,7 @@ pub mod study;
 pub mod text;
 pub mod time;
 pub mod tree;
+pub mod working_folder;
 
 pub use bytes::Bytes;
 pub use connection::{Direction, Nat, Prefix, Relayed, Route, Via};
@@ -49,6 +51,7 @@ pub use id::{
     ProfileId, ReceiptId, StudyId, VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
+pub use lookups::Lookups;
 pub use native::{Checkpoint, Native, NativeNeeds, PythonEnvironment, Resources, Sent};
 pub use no_bid::NoBidReason;
 pub use outcome::{Exit, Outcome, Output};
@@ -59,3 +62,4 @@ pub use range_set::RangeSet;
 pub use service::{Service, Unit, UnitPrice, Usage};
 pub use time::{Instant, UnixTime};
 pub use tree::Tree;
+pub use working_folder::{FolderPlan, TaskFolder, WorkingFolder};

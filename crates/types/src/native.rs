@@ -5,7 +5,7 @@ use crate::{
     BlobId, Exit, JobSpec, Output, PeerId, Policy, folder,
     job::{Invalid, TaskLimits},
     limits,
-    placeholder::{Row, fill_columns, with_index},
+    placeholder::{Row, differs_by_task, fill_columns},
 };
 use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use core::time::Duration;
@@ -150,6 +150,16 @@ impl Resources {
 pub fn plain_path(path: &str) -> Option<String> {
     let names = path.split('/').filter(|name| !matches!(*name, "" | "."));
     Some(Vec::from_iter(names).join("/")).filter(|path| folder::is_path(path))
+}
+
+/// The paths of `returns` for the task with this row, in their plain form.
+pub fn returned_paths(returns: &[String], row: &Row) -> Result<Vec<String>, InvalidNative> {
+    let paths = returns.iter().map(|path| fill_columns(path, row));
+    let plain = |path: String| {
+        let plain = plain_path(&path).filter(|_| !path.starts_with('/'));
+        plain.ok_or(InvalidNative::ReturnedPath(path))
+    };
+    paths.map(plain).collect()
 }
 
 /// What each task of a native job needs of its device.
@@ -347,12 +357,11 @@ impl Native {
             || !(self.working_folder.is_empty() && self.sent.is_empty() && self.returns.is_empty())
     }
 
-    /// Whether a path that it sends or returns contains `{index}`.
+    /// Whether a path that it sends or returns contains `{index}`, or a name of the task's input.
     pub fn has_indexed_paths(&self) -> bool {
-        let row = with_index(Row::new(), 0);
         let sent = self.sent.iter().flat_map(|sent| &sent.paths);
         let mut paths = sent.chain(&self.returns);
-        paths.any(|path| fill_columns(path, &row) != *path)
+        paths.any(|path| differs_by_task(path))
     }
 
     /// Whether its tasks see all of the working folder. Then their new files return to it.
@@ -386,12 +395,7 @@ impl Native {
 
     /// The paths that the task with this row returns, in their plain form.
     pub fn returns_of(&self, row: &Row) -> Result<Vec<String>, InvalidNative> {
-        let paths = self.returns.iter().map(|path| fill_columns(path, row));
-        let plain = |path: String| {
-            let plain = plain_path(&path).filter(|_| !path.starts_with('/'));
-            plain.ok_or(InvalidNative::ReturnedPath(path))
-        };
-        paths.map(plain).collect()
+        returned_paths(&self.returns, row)
     }
 
     fn check_paths(&self) -> Result<(), InvalidNative> {

@@ -5,8 +5,8 @@
 //! and `{{{index}}}` becomes the number in braces. All other braces stay as they are, so JSON and
 //! scripts pass unchanged.
 //!
-//! `{input.name}` and `{input.path}` follow the same rules, in a second pass that only jobs
-//! [with input names](crate::ProfileId::with_input_names) have. So do the columns of a [`Row`].
+//! `{input.name}`, `{input.stem}` and `{input.path}` follow the same rules, in a second pass that only
+//! jobs [with input names](crate::ProfileId::with_input_names) have. So do the columns of a [`Row`].
 
 use alloc::{collections::BTreeMap, string::String, string::ToString};
 
@@ -23,14 +23,21 @@ pub enum Placeholder {
 }
 
 /// The words of one pass, each with its meaning.
-type Words<T> = [(&'static str, T); 2];
+type Words<T, const N: usize> = [(&'static str, T); N];
 
-const WORDS: Words<Placeholder> = [("index", Placeholder::Index), ("input", Placeholder::Input)];
+const WORDS: Words<Placeholder, 2> = [("index", Placeholder::Index), ("input", Placeholder::Input)];
+
+/// The input's name without its last extension. Profiles before `det-4` lack it.
+const STEM: &str = "input.stem";
 
 /// The words of the second pass, each with its value for the input file at `path`.
-fn names(path: &str) -> Words<&str> {
+fn names(path: &str) -> Words<&str, 3> {
     let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
-    [("input.name", name), ("input.path", path)]
+    let stem = match name.rsplit_once('.') {
+        Some((stem, _)) if !stem.is_empty() => stem,
+        _ => name,
+    };
+    [("input.name", name), (STEM, stem), ("input.path", path)]
 }
 
 /// Replaces the placeholders in `text` by their values.
@@ -38,7 +45,7 @@ pub fn fill<'a>(text: &str, value_of: impl FnMut(Placeholder) -> &'a str) -> Str
     replace(text, WORDS, value_of)
 }
 
-/// Replaces `{input.name}` and `{input.path}` for the input file at `path`.
+/// Replaces `{input.name}`, `{input.stem}` and `{input.path}` for the input file at `path`.
 pub fn fill_names(text: &str, path: &str) -> String {
     replace(text, names(path), |value| value)
 }
@@ -53,6 +60,28 @@ pub fn with_index(mut row: Row, index: u64) -> Row {
     row.entry("index".into())
         .or_insert_with(|| index.to_string());
     row
+}
+
+/// The same for the names of the task's input file at `path`.
+pub fn with_names(mut row: Row, path: &str) -> Row {
+    row.extend(names(path).map(|(word, value)| (word.into(), value.into())));
+    row
+}
+
+/// Whether a path to send or to return has `{index}`, or a name of the task's input.
+pub fn differs_by_task(path: &str) -> bool {
+    fill_columns(path, &with_names(with_index(Row::new(), 0), "")) != path
+}
+
+/// A word in braces that begins with `input.` and is no placeholder. `${…}` belongs to a script.
+pub fn unknown_name(text: &str) -> Option<&str> {
+    text.match_indices("{input.").find_map(|(at, _)| {
+        let rest = &text[at + 1..];
+        let len = rest.find(|next: char| !next.is_alphanumeric() && !"._-".contains(next))?;
+        let (word, after) = rest.split_at(len);
+        let is_known = names("").iter().any(|(known, _)| *known == word);
+        (after.starts_with('}') && !text[..at].ends_with(['$', '{']) && !is_known).then_some(word)
+    })
 }
 
 /// Replaces the names of columns in braces by their cells. `${name}` stays, for a shell.
@@ -80,9 +109,9 @@ pub fn fill_columns(text: &str, row: &Row) -> String {
     written + rest
 }
 
-fn replace<'a, T: Copy>(
+fn replace<'a, T: Copy, const N: usize>(
     text: &str,
-    words: Words<T>,
+    words: Words<T, N>,
     mut value_of: impl FnMut(T) -> &'a str,
 ) -> String {
     rewrite(text, words, |written, (word, placeholder), pairs| {
@@ -100,7 +129,16 @@ fn replace<'a, T: Copy>(
 
 /// Changes `text` so that [`fill`] returns it as it is now.
 pub fn escape(text: &str) -> String {
-    rewrite(text, WORDS, |written, (word, _), pairs| {
+    double_braces(text, WORDS)
+}
+
+/// Changes `text` so that [`fill_names`] leaves `{input.stem}` as it is now.
+pub fn escape_stem(text: &str) -> String {
+    double_braces(text, [(STEM, ())])
+}
+
+fn double_braces<T: Copy, const N: usize>(text: &str, words: Words<T, N>) -> String {
+    rewrite(text, words, |written, (word, _), pairs| {
         written.push_str(&"{".repeat(2 * pairs));
         written.push_str(word);
         written.push_str(&"}".repeat(2 * pairs));
@@ -120,9 +158,9 @@ pub fn contains(text: &str, wanted: Placeholder) -> bool {
 /// Copies `text`, and lets `write` write each word of a placeholder together with the pairs of
 /// braces around it, of which there may be none. Takes one pass, because the text may come from a
 /// stranger.
-fn rewrite<T: Copy>(
+fn rewrite<T: Copy, const N: usize>(
     text: &str,
-    words: Words<T>,
+    words: Words<T, N>,
     mut write: impl FnMut(&mut String, (&str, T), usize),
 ) -> String {
     let mut written = String::with_capacity(text.len());
@@ -209,6 +247,24 @@ mod tests {
         let named = "{index} a/{index} {input.name} {name} {input.size}";
         assert_eq!(fill_names(text, "a/{index}"), named);
         assert!(has_names(text) && !has_names("{{input.name}} {input}"));
+    }
+
+    #[test]
+    fn a_stem_lacks_the_last_extension_and_earlier_profiles_keep_the_word() {
+        for (path, stem) in [("a.b/c.tar.gz", "c.tar"), ("a.b/c", "c"), (".env", ".env")] {
+            assert_eq!(fill_names("{input.stem}", path), stem);
+        }
+        let text = "{input.stem} {{input.stem}} {{input.stem} {input.stems}";
+        assert_eq!(fill_names(&escape_stem(text), "a.txt"), text);
+    }
+
+    #[test]
+    fn a_misspelt_name_is_found() {
+        assert_eq!(unknown_name("{input.stem}{input.ext}"), Some("input.ext"));
+        assert_eq!(
+            unknown_name("${input.a} {{input.a}} {input.a()} {input"),
+            None
+        );
     }
 
     #[test]

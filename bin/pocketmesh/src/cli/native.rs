@@ -50,7 +50,7 @@ pub enum Native {
     },
 }
 
-/// What makes a job native.
+/// What makes a job native, and the rows and paths that both kinds of job have.
 #[derive(Debug, Args)]
 pub struct NativeJob {
     /// Run ARGS as a command, outside the sandbox, on devices that allow it
@@ -88,32 +88,33 @@ pub struct NativeJob {
     /// The task should look there when it starts, and close its files after each save.
     #[arg(long, requires = "native", conflicts_with = "program")]
     pub checkpoint: bool,
-    /// Let native tasks read this file or folder, and run them at the current path; can be repeated
+    /// Show the tasks this file or folder under the same path; can be repeated
     ///
-    /// It may have any size, links, and programs. Of a large folder and of the current one, a task
-    /// fetches only what it reads. The commands of a conda or virtual environment come first on
-    /// PATH, and R finds the packages of a library. A task fails if it looks for another of your
-    /// files, or changes one that it does not --return. A folder's hidden files show only their
-    /// names, unless you name them, or write FOLDER/.
+    /// A task fails if it looks for another of your files. A folder's hidden files stay here, unless
+    /// you name them, or write FOLDER/. In the sandbox, every task gets the files of all tasks: at
+    /// most 4,096, within --memory.
+    ///
+    /// For a native task it may have any size, links, and programs. Of a large folder and of the
+    /// current one, such a task fetches only what it reads. It fails if it changes a file that it
+    /// does not --return. The commands of a conda or virtual environment come first on PATH, and R
+    /// finds the packages of a library.
     #[arg(long, value_name = "PATH", value_parser = path())]
-    #[arg(requires = "native", conflicts_with = "program")]
     pub send: Vec<PathBuf>,
-    /// Write this file or folder of a native task to the same path here; can be repeated
+    /// Write this file or folder of a task to the same path here; can be repeated
     ///
     /// The path is below the current folder. If the task succeeds, its files replace those of the
     /// same names, unless you have changed them since it began. A task that does not write the
-    /// path fails. With --detach, `job get` or `job watch` writes it. {index} becomes the number of the task.
-    #[arg(id = "return", long, value_name = "PATH")]
-    #[arg(requires = "native", conflicts_with = "program")]
+    /// path fails. With --detach, `job get` or `job watch` writes it. {index} becomes the number of
+    /// the task, and {input.stem} the name of its input without the extension.
+    #[arg(id = "return", long, value_name = "PATH", conflicts_with = "custodian")]
     pub returns: Vec<String>,
-    /// Run one native task for each row of this CSV or TSV file
+    /// Run one task for each row of this CSV or TSV file
     ///
-    /// Its first row names the columns. {NAME} becomes the task's cell of that column in the
-    /// command, in --env, in --send and in --return. The task also gets its row as JSON on
-    /// standard input. Empty rows are skipped.
+    /// Its first row names the columns. {NAME} becomes the task's cell of that column in ARGS, in
+    /// --env, in --send and in --return. The task also gets its row as JSON on standard input. Empty
+    /// rows are skipped.
     #[arg(long, value_name = "FILE", value_parser = path())]
-    #[arg(requires = "native", conflicts_with_all = ["program", "range", "split", "header"])]
-    #[arg(conflicts_with_all = ["tag", "named_outputs"])]
+    #[arg(conflicts_with_all = ["range", "split", "header", "tag", "named_outputs"])]
     pub rows: Option<PathBuf>,
     /// Run a native task that has failed up to N more times, on another device if there is one
     ///

@@ -20,8 +20,8 @@ pub struct Run {
     /// The program: a Python script, a WebAssembly command built for wasm32-wasip1, or one that
     /// `pocketmesh programs` lists
     ///
-    /// A script takes along the modules beside it that it imports. It can use the standard library
-    /// and numpy.
+    /// A script takes along the modules beside it that it imports, and the packages of pure Python
+    /// that your `python3` has. It can use the standard library and numpy.
     #[arg(value_name = "PROGRAM", value_parser = path(), required = true)]
     pub program: Option<PathBuf>,
     /// The job's name in lists; the program gets it as argument 0 [default: that of the program]
@@ -33,9 +33,10 @@ pub struct Run {
     /// 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the daemon
     /// or one of its peers has. A folder's hidden files are left out, unless you write FOLDER/.
     ///
-    /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
-    /// is empty, the file (or the folder's contents) goes directly into /in. A colon belongs to a
-    /// name if the whole value names or matches a file, or if you write `\:`.
+    /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as DST in its
+    /// working folder, and as /in/DST. If DST is empty, the file (or the folder's contents) goes
+    /// directly there. A colon belongs to a name if the whole value names or matches a file, or if
+    /// you write `\:`.
     ///
     /// storage:PATH is a file or a folder of your storage, in the place of SRC.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
@@ -175,8 +176,9 @@ pub struct Run {
     /// holds the task's standard input; it has the extension of its SRC. `{{index}}` becomes
     /// `{index}`, and all other braces stay as they are.
     ///
-    /// `{input.path}` becomes the task's input file as you named it, such as logs/a.txt, and
-    /// `{input.name}` its last part. Workers then see the paths of all input files.
+    /// `{input.path}` becomes the task's input file as you named it, such as logs/a.txt,
+    /// `{input.name}` its last part, and `{input.stem}` that without the extension. Workers then see
+    /// the paths of all input files. Any other `{input.…}` is refused.
     #[arg(last = true, value_name = "ARGS")]
     pub args: Vec<String>,
 }

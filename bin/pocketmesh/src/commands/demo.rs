@@ -179,6 +179,7 @@ async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Erro
         env: Vec::new(),
         files: Vec::new(),
         input_name: String::new(),
+        folder: None,
         input: Input::Range {
             start: 0,
             end: TILES as u64,

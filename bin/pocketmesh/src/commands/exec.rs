@@ -8,6 +8,8 @@ use crate::cli::Exec;
 use crate::context::Context;
 use crate::job::inputs::{InputArgs, Inputs};
 use crate::job::program::Program;
+use crate::job::result_folder::misses::owner::OwnerFolder;
+use crate::job::script::{Packages, Script};
 use crate::job::sources::{Source, checks::TASK_INPUT};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::system::fresh_folder::FreshFolder;
@@ -21,7 +23,8 @@ use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{
     self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
 };
-use pocketmesh_types::{job::TaskLimits, placeholder};
+use pocketmesh_types::job::{TaskLimits, check_names};
+use pocketmesh_types::{Output, WorkingFolder, placeholder};
 use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -69,6 +72,9 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
         output::foreign_note(&[stderr.trim_ascii_end(), b"\n"].concat());
     }
     let ran = ran.map_err(as_error)?;
+    if args.job.is_none() {
+        check_lookups(&args, &ran)?;
+    }
     let prepared_in = context.started.elapsed().saturating_sub(ran.ran_in);
     if let Some(dir) = &args.output {
         write(FreshFolder::begin(dir)?, &ran.files)?;
@@ -87,6 +93,23 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     } else {
         Exit::Failed
     })
+}
+
+/// Fails if the task has missed a file of the current folder, as it would in a job.
+fn check_lookups(args: &Exec, ran: &LocalRun) -> Result<(), Error> {
+    let script = args.program.as_deref().filter(|path| Script::is_at(path));
+    let mut owner = OwnerFolder::new(".".as_ref(), script);
+    if let Some(output) = &args.output {
+        owner.add_output(std::path::absolute(output).map_err(Error::failed)?);
+    }
+    let files = ran.files.iter();
+    let written = files.map(|file| (file.path.as_str(), Output::of(&file.bytes)));
+    let Some(miss) = owner.miss(&ran.lookups, &written.collect()) else {
+        return Ok(());
+    };
+    output::foreign_note(&ran.stderr);
+    let reason = miss.text("-i {}:{}");
+    Err(Error::failed(format!("the task has no result: {reason}")))
 }
 
 impl Work {
@@ -137,7 +160,8 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     let inputs = InputArgs::new(&args.input)?;
     let program = args.program.as_deref();
     let program = program.ok_or_else(|| Error::usage("name the program to run"))?;
-    let program = Program::read_or_script(program, "the program", &args.input)?;
+    let program =
+        Program::read_or_script(program, "the program", &args.input, Packages::Installed)?;
     let limits = args
         .task
         .limits()
@@ -150,8 +174,13 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     } = inputs.find(&args.args, limits.memory)?;
     let mut words = args.args.clone();
     let mut env = args.task.variables();
+    check_names(words.iter()).map_err(Error::usage)?;
+    let left_out = Script::add_all(&program.script, &mut files)?;
+    let folder = program.may_search().then(|| WorkingFolder {
+        left_out,
+        ..WorkingFolder::default()
+    });
     if let Some(script) = &program.script {
-        files.add(&script.files)?;
         script.invoke(&mut words, &mut env);
     }
     let read = |file: &crate::job::input_files::InputFile| {
@@ -174,11 +203,12 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
             .map(read)
             .collect::<Result<_, Error>>()?,
         input_name: name,
+        folder,
         limits,
     })
 }
 
-/// Replaces `{input.name}` and `{input.path}`, as the workers of a job do.
+/// Replaces the names of the input, as the workers of a job do.
 fn with_names(args: &[String], streams: &[Source]) -> Result<Vec<String>, Error> {
     let path = match streams {
         [] => return Ok(args.to_vec()),

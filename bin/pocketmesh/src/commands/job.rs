@@ -289,25 +289,26 @@ async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {
     // An abbreviated id could become ambiguous, or miss its job, once others are gone.
     let mut ids = Vec::new();
-    let mut clients = Vec::new();
+    let mut places = Vec::new();
     for job in jobs {
         if let Some(steps) = Detached::find(context, job) {
             ids.push(steps.id);
-            clients.push(context.client());
+            places.push(context.clone());
             continue;
         }
-        let client = custody::of_job(context, job).await?.client();
-        ids.push(match set_aside::find(&client, job).await? {
+        let there = custody::of_job(context, job).await?;
+        ids.push(match set_aside::find(&there.client(), job).await? {
             Found::Known(detail) => detail.summary.id,
             Found::SetAside(id) => id,
         });
-        clients.push(client);
+        places.push(there);
     }
-    for (id, client) in ids.iter().zip(clients) {
+    for (id, there) in ids.iter().zip(places) {
         match Detached::find(context, &id.to_string()) {
             Some(steps) => steps.remove(context).await?,
-            None => client.call(REMOVE_JOB, &id.to_string()).await?,
+            None => there.client().call(REMOVE_JOB, &id.to_string()).await?,
         }
+        custody::forget_origins(&there, *id);
         if !context.json {
             output::text(format!("job {id} is removed"))?;
         }

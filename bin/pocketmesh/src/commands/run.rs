@@ -6,6 +6,7 @@ mod ending;
 pub mod follow;
 pub mod forecast;
 pub mod native;
+mod paths;
 mod plan;
 pub mod progress;
 mod rows;
@@ -19,14 +20,14 @@ use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
 use crate::format::terminal::one_line;
-use crate::job::custody::Ticket;
+use crate::job::custody::{self, Ticket};
 use crate::job::layout::Outputs;
-use crate::job::result_folder::{ResultFolder, returned};
+use crate::job::result_folder::{ResultFolder, misses::Misses, returned};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::ui::activity::Activity;
 use crate::{
     format::quantity,
-    job::{failed, job_files, live::Live, retracted, staged},
+    job::{failed, job_files, live::Live, origins, retracted, staged},
     output,
     system::wait,
 };
@@ -38,8 +39,8 @@ pub use plan::Plan;
 use pocketmesh_api::job::DESCRIBE_JOB;
 use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
-    Attached, Client, ClientError, Code, JobState, Quote, Report, ResultScope, RunJob, Running,
-    Start, Submitted,
+    Attached, Client, ClientError, Code, JobState, Quote, Report, ResultScope, RunJob, RunResult,
+    Running, Start, Submitted,
 };
 use pocketmesh_types::{BlobId, JobId, text::quoted};
 use std::fmt::Display;
@@ -79,6 +80,11 @@ pub async fn run_and_tell(context: &Context, mut args: Run, tell: impl FnOnce(Jo
 }
 
 async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) -> Outcome {
+    if context.custodian.is_some() && !args.command.returns.is_empty() {
+        return Err(Error::usage(
+            "only your own daemon may write to your paths: leave out --return, or the custodian",
+        ));
+    }
     let activity = Activity::new(context, &args.input);
     activity.show("reading the program and its input");
     let plan = Plan::check(&args)?;
@@ -109,7 +115,11 @@ async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) ->
     let then = if detach || id_only {
         Then::Detach { id_only }
     } else {
-        Then::Attend(Wanted { which, ..wanted })
+        Then::Attend(Wanted {
+            which,
+            is_detached_step: args.ticket.is_some(),
+            ..wanted
+        })
     };
     for note in plan.script_notes() {
         context.note(row("files", note));
@@ -128,7 +138,11 @@ async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) ->
         drop(activity);
         native::admit_lenders(context, &mut request.job).await?;
         let attached = Ticket::attach(context, &mut request)?;
+        let origins = request.origins.clone();
         let begun = submit(context, &plan, request).await?;
+        if attached.is_some() {
+            custody::note_origins(context, begun.job.id, &origins)?;
+        }
         ticket = attached;
         tell(begun.job.id);
         Ok(begun)
@@ -385,6 +399,7 @@ pub async fn fetch(
         folder,
         layout,
         go_home,
+        is_detached_step,
     } = wanted;
     // The line of a small job also says where the result is, once it is there.
     if let Some(line) = done.take_if(|_| !told.is_brief() || folder.is_none() || context.json) {
@@ -395,27 +410,29 @@ pub async fn fetch(
     let dir = folder.as_ref().map(|folder| folder.dir().to_owned());
     let way_back = |error| still_there(context, id, error);
     let sent = OptionFuture::from(running.map(Running::result));
+    let mut misses = Misses::new(context, dir.as_deref(), is_detached_step);
     let (mut report, stdout) = match (folder, sent.await.flatten()) {
         (Some(folder), sent) => {
-            let written = folder
-                .write(client, (id, which), layout, go_home, sent)
-                .await;
-            (written.map_err(way_back)?, None)
+            let written = folder.write(client, (id, which), layout, go_home, sent, &mut misses);
+            (written.await.map_err(way_back)?, None)
         }
-        (None, Some(result)) => (result.report, result.stdout),
-        (None, None) => (
-            client
-                .call(GET_REPORT, (id, which))
-                .await
-                .map_err(|error| way_back(error.into()))?,
-            None,
-        ),
+        (None, sent) => {
+            let (mut report, stdout) =
+                report_of(client, id, which, sent).await.map_err(way_back)?;
+            misses.judge(client, which, &mut report).await?;
+            (report, stdout)
+        }
     };
     report.custodian = client.custodian();
     // Only this device's own daemon may say where files are written.
-    let is_own = go_home && context.custodian.is_none();
-    let home = report.working_folder.as_deref().filter(|_| is_own);
-    let returning = home.map(|home| returned::write(client, id, which, home.as_ref()));
+    let home = if go_home && context.custodian.is_none() {
+        origins::home_of(client, &report).await.map_err(way_back)?
+    } else {
+        None
+    };
+    let since = report.returns_since.unwrap_or_default();
+    let returning = (home.as_ref())
+        .map(|home| returned::write(client, (id, which), home.as_ref(), since, &misses));
     let returned = OptionFuture::from(returning).await.transpose();
     let returned = returned.map_err(way_back)?.unwrap_or_default();
     let files = report
@@ -433,7 +450,7 @@ pub async fn fetch(
     }
     if let Some(home) = home.filter(|_| returned.written > 0) {
         let written = quantity::count(returned.written, "file");
-        context.note(row("wrote", format!("{written} below {}", one_line(home))));
+        context.note(row("wrote", format!("{written} below {}", one_line(&home))));
     }
     if dir.is_none() && files > 0 {
         let files = quantity::count(files, "file");
@@ -451,7 +468,9 @@ pub async fn fetch(
         Exit::Complete if returned.left_out > 0 => Exit::Partial,
         exit => exit,
     };
-    if !report.failed.is_empty() && !report.provisional && context.custodian.is_none() {
+    // The daemon counts a task with a miss as a success, so it would not run that again.
+    let may_rerun = !report.provisional && context.custodian.is_none() && misses.is_empty();
+    if !report.failed.is_empty() && may_rerun {
         let rerun = ending::rerun_hint(
             context,
             &report,
@@ -462,6 +481,19 @@ pub async fn fetch(
         context.note(format!("after a fix: `{rerun}`"));
     }
     Ok(retracted::verdict(report.retracted.as_ref(), exit))
+}
+
+/// The report of a job, and its standard output if the daemon has `sent` that with the job's end.
+async fn report_of(
+    client: &Client,
+    id: &str,
+    which: ResultScope,
+    sent: Option<RunResult>,
+) -> Result<(Report, Option<Attached>), Error> {
+    Ok(match sent {
+        Some(result) => (result.report, result.stdout),
+        None => (client.call(GET_REPORT, (id, which)).await?, None),
+    })
 }
 
 /// Says how far the result can be trusted, unless the person was `told` that.

@@ -2,14 +2,17 @@
 //!
 //! The data folder has a folder for each custodian, with a *ticket* for each handover whose end
 //! this device has not seen. There, `ID.steps` has the custodian's name for detached steps.
+//! `ID.origins` says where a job was submitted, which its custodian does not learn.
 
 use crate::context::{Context, Custodian};
 use crate::format::quantity::{nano_roughly, utc};
 use crate::format::{names, terminal::one_line};
-use crate::{outcome::Error, output, system::wait};
+use crate::{job::origins, outcome::Error, output, system::wait};
 use futures::future::join_all;
 use pocketmesh_api::custody::{GET_TERMS, Privacy, Terms};
-use pocketmesh_api::{JobSummary, RunJob, fleet::GET_FLEET, job::LIST_JOBS, peer::LIST_PEERS};
+use pocketmesh_api::{
+    JobSummary, Origin, RunJob, fleet::GET_FLEET, job::LIST_JOBS, peer::LIST_PEERS,
+};
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_node::grants::{Kind, Table};
 use pocketmesh_node::home::Size;
@@ -140,6 +143,34 @@ pub fn note_steps(context: &Context, custodian: &Custodian, id: JobId) -> Result
 pub fn forget_steps(context: &Context, custodian: &Custodian, id: JobId) {
     // At worst, the next command asks for them again.
     let _ = fs::remove_file(folder_of(context, custodian).join(format!("{id}.steps")));
+}
+
+/// Remembers the `origins` of a job at the context's custodian, if it has a working folder.
+pub fn note_origins(context: &Context, id: JobId, origins: &[Origin]) -> Result<(), Error> {
+    let has_folder = origins::path_of(origins, Origin::WORKING_FOLDER).is_some();
+    let Some(path) = origins_file(context, id).filter(|_| has_folder) else {
+        return Ok(());
+    };
+    let text = serde_json::to_vec(origins).map_err(Error::failed)?;
+    atomic_file::replace(&path, &text, Access::Owner).map_err(cannot_note)
+}
+
+/// Those origins. Empty if they are unknown.
+pub fn noted_origins(context: &Context, id: JobId) -> Vec<Origin> {
+    let text = origins_file(context, id).and_then(|path| fs::read(path).ok());
+    let origins = text.and_then(|text| serde_json::from_slice(&text).ok());
+    origins.unwrap_or_default()
+}
+
+pub fn forget_origins(context: &Context, id: JobId) {
+    if let Some(path) = origins_file(context, id) {
+        // At worst, a small file stays.
+        let _ = fs::remove_file(path);
+    }
+}
+
+fn origins_file(context: &Context, id: JobId) -> Option<PathBuf> {
+    Some(folder_of(context, context.custodian.as_ref()?).join(format!("{id}.origins")))
 }
 
 /// All detached steps, and where they run.

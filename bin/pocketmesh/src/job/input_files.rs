@@ -105,7 +105,18 @@ impl InputFiles {
         Ok(Self(files))
     }
 
-    /// Adds the files of a script, of which some may be here already.
+    /// The same for placements of which one may include another.
+    pub fn find_overlapping(placements: &[Placement]) -> Result<Self, Error> {
+        let mut files = Vec::new();
+        for placement in placements {
+            walk::walk(placement, &mut files)?;
+        }
+        let mut found = Self::default();
+        found.add(&files)?;
+        Ok(found)
+    }
+
+    /// Adds files, of which some may be here already.
     pub fn add(&mut self, files: &[InputFile]) -> Result<(), Error> {
         self.0.extend_from_slice(files);
         self.0.sort_by(|a, b| a.place.cmp(&b.place));

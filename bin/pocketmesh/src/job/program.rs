@@ -1,7 +1,7 @@
 //! The program that a person names: built in, a file of WebAssembly, or a Python script.
 
 use crate::job::inputs::InputArgs;
-use crate::job::script::Script;
+use crate::job::script::{Packages, Script};
 use crate::job::sources::require_local;
 use crate::outcome::Error;
 use crate::system::whole_file;
@@ -38,12 +38,17 @@ pub struct Program {
 
 impl Program {
     /// Like [`read`](Self::read), but also accepts a Python script. `inputs` are the values of `-i`.
-    pub fn read_or_script(path: &Path, what: &str, inputs: &[PathBuf]) -> Result<Self, Error> {
+    pub fn read_or_script(
+        path: &Path,
+        what: &str,
+        inputs: &[PathBuf],
+        packages: Packages,
+    ) -> Result<Self, Error> {
         require_local(path)?;
         if !Script::is_at(path) {
             return Self::read(path, what);
         }
-        let script = Script::read(path, &InputArgs::new(inputs)?.files()?)?;
+        let script = Script::read(path, &InputArgs::new(inputs)?.files()?, packages)?;
         let runtime = Self::builtin(Builtin::Python(script.runtime));
         Ok(Self {
             name: stem(path),
@@ -88,6 +93,15 @@ impl Program {
             module: Module::Builtin(builtin),
             script: None,
         }
+    }
+
+    /// Whether it may look for files of its owner. Our own programs, except for Python, open only
+    /// what their arguments name, and fail without it.
+    pub fn may_search(&self) -> bool {
+        matches!(
+            self.module,
+            Module::Bytes(_) | Module::Builtin(Builtin::Python(_))
+        )
     }
 
     /// The files that make up the program which was read from `path`.

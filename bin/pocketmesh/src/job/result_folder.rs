@@ -1,7 +1,8 @@
 //! Writes the folder of a job's result: the standard output, what each task left behind, the report
-//! and the receipts. What a native job returns goes to its own paths instead: see [`returned`].
+//! and the receipts. What a job returns goes to its own paths instead: see [`returned`].
 
 mod arranged;
+pub mod misses;
 pub mod returned;
 mod stdout;
 pub mod task_files;
@@ -12,6 +13,7 @@ use crate::outcome::Error;
 use crate::system::fresh_folder::{FreshFolder, NewFile};
 use arranged::Names;
 use futures::{StreamExt, stream};
+use misses::Misses;
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};
 use pocketmesh_api::task::GET_TASK_STREAM;
 use pocketmesh_api::{
@@ -72,7 +74,7 @@ impl ResultFolder {
             client,
             (id, ResultScope::Final),
             &Names::default(),
-            false,
+            |_| false,
             &fresh,
         )
         .await?;
@@ -89,6 +91,7 @@ impl ResultFolder {
         layout: Layout,
         go_home: bool,
         sent: Option<RunResult>,
+        misses: &mut Misses,
     ) -> Result<Report, Error> {
         let Self { fresh, live } = self;
         let (report, output, receipts) = sent
@@ -107,6 +110,7 @@ impl ResultFolder {
         let (mut report, _) = tokio::try_join!(report, receipts)?;
         // A custodian could leave its own name out.
         report.custodian = client.custodian();
+        misses.judge(client, which, &mut report).await?;
         let (written, names, stdout) = if layout.is_plain() {
             let mut stdout = match live {
                 Some(live) => live.await.map_err(Error::failed)?,
@@ -127,7 +131,8 @@ impl ResultFolder {
             ));
         }
         if report.files > 0 || which == ResultScope::SoFar {
-            let is_whole = write_files(client, (id, which), &names, go_home, &fresh).await?;
+            let goes_home = |index| go_home && !misses.has(index);
+            let is_whole = write_files(client, (id, which), &names, goes_home, &fresh).await?;
             if !is_whole && report.state == JobState::Complete {
                 report.state = JobState::Partial;
                 report.message = "links that lead out of the result are left out".into();
@@ -164,19 +169,20 @@ async fn unless_sent(
     }
 }
 
-/// Writes the files that the tasks left, except for those that `go_home` to their own paths.
+/// Writes the files that the tasks left, except for the returned ones of a task that `goes_home`.
 /// Says whether none was left out.
 async fn write_files(
     client: &Client,
     (id, which): (&str, ResultScope),
     names: &Names,
-    go_home: bool,
+    goes_home: impl Fn(u64) -> bool,
     fresh: &FreshFolder,
 ) -> Result<bool, Error> {
     let mut is_whole = true;
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
         let folder = names.folder(list.index);
+        let go_home = goes_home(list.index);
         let roots = std::mem::take(&mut list.returned);
         for (path, entry) in task_files::entries(list) {
             if !(go_home && is_returned(&roots, &path)) {

@@ -1,9 +1,11 @@
 //! Python scripts as programs: a built-in runtime, and files under `/in`.
 //!
 //! Workers can read those files. So only the modules that the script imports go along, and never
-//! its whole folder. The script is read, and never run, on this side of the sandbox.
+//! its whole folder. The script is read, and never run, on this side of the sandbox. The installed
+//! packages that it imports go along whole.
 
 mod imports;
+mod installed;
 mod modules;
 
 use crate::format::terminal::one_line;
@@ -12,6 +14,7 @@ use crate::outcome::Error;
 use modules::{Modules, Need};
 use pocketmesh_api::builtin::Runtime;
 use pocketmesh_types::placeholder;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -23,13 +26,24 @@ const MODULES_SHOWN: usize = 8;
 /// The most that Linux reads of a line that begins with `#!`.
 const SHEBANG_BYTES: u64 = 256;
 
+/// Where a script may find packages that no runtime has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Packages {
+    /// Only beside it, and among the job's files.
+    Given,
+    /// Also in the `python3` on the `PATH`.
+    Installed,
+}
+
 /// A script whose imports can be met.
 #[derive(Debug)]
 pub struct Script {
     /// The smallest one that has its imports.
     pub runtime: &'static Runtime,
-    /// The script itself, and then its modules.
+    /// The script itself, then its modules, and then the files of its packages.
     pub files: Vec<InputFile>,
+    /// The modules and packages that go along, for people.
+    taken: Vec<String>,
     /// The modules of the runtime that every task imports.
     warm: Vec<String>,
 }
@@ -51,15 +65,27 @@ impl Script {
     }
 
     /// Follows the script's imports. `given` are the job's other files, which may be modules too.
-    pub fn read(path: &Path, given: &InputFiles) -> Result<Self, Error> {
-        let Modules { files, needs } = Modules::of(path, given)?;
+    pub fn read(path: &Path, given: &InputFiles, packages: Packages) -> Result<Self, Error> {
+        let Modules {
+            mut files,
+            mut needs,
+        } = Modules::of(path, given)?;
+        let mut taken = Vec::from_iter(files.iter().skip(1).map(|file| one_line(&file.place)));
+        let is_absent = |need: &Need| !is_built_in(&need.name) && !may_hold(given, &need.name);
+        if packages == Packages::Installed && needs.iter().any(is_absent) {
+            let absent = Vec::from_iter(needs.extract_if(.., |need| is_absent(need)));
+            let found = installed::find(absent, given)?;
+            taken.splice(..0, found.names.iter().map(|name| one_line(name)));
+            files.extend(found.files);
+            needs.extend(found.needs);
+        }
         let (met, unmet): (Vec<_>, Vec<_>) = needs.iter().partition(|need| is_built_in(&need.name));
         let is_missing = |need: &&Need| need.is_certain && !may_hold(given, &need.name);
         if let Some(Need { name, place, .. }) = unmet.into_iter().find(is_missing) {
             return Err(Error::usage(format!(
                 "{place} imports `{name}`, which is neither beside the script nor in the \
-                 sandbox's Python: add a package of pure Python with `-i FOLDER:{name}`, or use \
-                 your own devices with `pocketmesh run --native`"
+                 sandbox's Python: install a package of pure Python with pip, add it with `-i \
+                 FOLDER:{name}`, or use your own devices with `pocketmesh run --native`"
             )));
         }
         let lacks = |runtime: &&Runtime| met.iter().filter(|it| !runtime.has(&it.name)).count();
@@ -71,8 +97,27 @@ impl Script {
         Ok(Self {
             runtime: runtime.expect("the binary has a runtime"),
             files,
+            taken,
             warm,
         })
+    }
+
+    /// Adds the files of scripts to those of a job. Returns the names under `/in` that only they
+    /// have brought, and that the current folder lacks.
+    pub fn add_all<'a>(
+        scripts: impl IntoIterator<Item = &'a Self>,
+        files: &mut InputFiles,
+    ) -> Result<Vec<String>, Error> {
+        let given = BTreeSet::from_iter(files.files().iter().map(top_of));
+        let mut left_out = BTreeSet::new();
+        for script in scripts {
+            files.add(&script.files)?;
+            let is_elsewhere = |file: &&InputFile| {
+                file.path.canonicalize().ok() != Path::new(&file.place).canonicalize().ok()
+            };
+            left_out.extend(script.files.iter().filter(is_elsewhere).map(top_of));
+        }
+        Ok(left_out.difference(&given).cloned().collect())
     }
 
     /// Where tasks find the script: the runtime's first argument.
@@ -90,8 +135,8 @@ impl Script {
 
     /// Names the files that go along although the person has not named them, if there are any.
     pub fn note(&self) -> Option<String> {
-        let places = Vec::from_iter(self.files.iter().map(|file| one_line(&file.place)));
-        let (script, modules) = places.split_first()?;
+        let script = one_line(&self.files.first()?.place);
+        let modules = &self.taken;
         let (shown, others) = modules.split_at(modules.len().min(MODULES_SHOWN));
         let mut note = format!("{script} takes along {}", shown.join(", "));
         if !others.is_empty() {
@@ -99,6 +144,11 @@ impl Script {
         }
         (!modules.is_empty()).then_some(note)
     }
+}
+
+/// The first name of a file's place.
+fn top_of(file: &InputFile) -> String {
+    file.place.split('/').next().unwrap_or_default().into()
 }
 
 /// Whether any runtime has this top-level module.

@@ -17,6 +17,7 @@ mod doctor;
 mod endings;
 mod exec;
 mod files;
+mod folder;
 mod guesses;
 mod hub;
 mod identity;

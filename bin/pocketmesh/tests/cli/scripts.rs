@@ -119,6 +119,50 @@ fn imports_that_cannot_work_are_named_without_a_daemon() {
 }
 
 #[test]
+fn installed_packages_go_along_with_their_data_and_dependencies() {
+    let place = place_with_python();
+    let bar = "import pkgutil, paint\nSHAPE = pkgutil.get_data('bar', 'shape.txt')\n\
+               def for_tables():\n  import pandas";
+    let requires = "Requires-Dist: Paint.Box>=1\nRequires-Dist: fast; extra == 'fast'\n";
+    write(
+        &place,
+        &[
+            (
+                "task.py",
+                "import bar, os\nprint(bar.SHAPE, os.path.exists('bar'))",
+            ),
+            ("quick.py", "import fast"),
+            ("lib/site-packages/bar/__init__.py", bar),
+            ("lib/site-packages/bar/shape.txt", "#"),
+            ("lib/site-packages/bar-1.dist-info/METADATA", requires),
+            (
+                "lib/site-packages/bar-1.dist-info/RECORD",
+                "bar/__init__.py,,\nbar/shape.txt,,\n",
+            ),
+            ("lib/site-packages/paint.py", ""),
+            (
+                "lib/site-packages/paint_box-1.dist-info/RECORD",
+                "paint.py,,\n",
+            ),
+            (
+                "lib/site-packages/fast-1.dist-info/RECORD",
+                "fast.abi3.so,,\n",
+            ),
+        ],
+    );
+    let site = place.path("lib/site-packages").display().to_string();
+    let run = |line| place.run_with(("PYTHONPATH", &site), &typed(line, &[]));
+    assert_eq!(run("exec task.py").succeeds(), "b'#' False\n");
+    run("run quick.py").fails(2, &["the package fast has compiled code"]);
+    for line in [
+        "run --dry-run task.py",
+        "run --dry-run task.py -i lib/site-packages:",
+    ] {
+        assert_contains(run(line).succeeds(), "runs in builtin:python\n");
+    }
+}
+
+#[test]
 fn a_runtime_that_does_not_fit_the_memory_is_refused_before_it_is_compiled() {
     let place = Place::cold();
     place.ok(&typed("init --profile phone", &[]));

@@ -82,6 +82,29 @@ fn a_job_runs_once_at_whichever_record_either_side_is_killed() {
 }
 
 #[test]
+fn a_miss_at_a_custodian_is_judged_by_the_folder_of_its_guest() {
+    let mesh = fleet();
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("config"), "").unwrap();
+    let wasm = wat::parse_str(
+        r#"(module
+            (import "wasi_snapshot_preview1" "path_filestat_get"
+                (func $stat (param i32 i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1) (data (i32.const 0) "config")
+            (func (export "_start") (drop
+                (call $stat (i32.const 3) (i32.const 0) (i32.const 0) (i32.const 6) (i32.const 8)))))"#,
+    );
+    std::fs::write(folder.path().join("a.wasm"), wasm.unwrap()).unwrap();
+    let line = typed("run a.wasm --custodian nas --id-only", &[]);
+    let submitted = mesh.command(PHONE, &line).current_dir(&folder).output();
+    let id = String::from_utf8(submitted.unwrap().stdout).unwrap();
+    let watched = mesh.command(PHONE, &["job", "watch", id.trim()]).output();
+    let watched = watched.unwrap();
+    assert_eq!(watched.status.code(), Some(3), "{watched:?}");
+    assert_contains(&String::from_utf8_lossy(&watched.stderr), "`--send config`");
+}
+
+#[test]
 fn a_member_reaches_only_its_own_jobs_and_runs_no_command() {
     let mesh = fleet();
     let input = mesh.dir().join("input.txt").display().to_string();

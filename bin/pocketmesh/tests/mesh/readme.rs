@@ -92,6 +92,35 @@ fn the_script_of_the_guide_to_programs_runs() {
 }
 
 #[test]
+fn the_guide_to_programs_sweeps_a_table_and_converts_pictures_into_one_folder() {
+    let toolchain = Path::new(env!("CARGO")).parent().expect("a folder");
+    if !toolchain.join("../lib/rustlib/wasm32-wasip1").exists() {
+        return crate::skip::because("needs `rustup target add wasm32-wasip1`");
+    }
+    let place = place_with_python();
+    let _daemon = LoneDaemon::start(&place);
+    for number in 0..12 {
+        let picture = [b"P6 2 1 255\n".as_slice(), &[0, number, 0, 9, 9, 9]].concat();
+        place.file(&format!("photos/pic {number}.ppm"), picture);
+    }
+    let (_, section) = (PROGRAMS.split_once("## A task runs in your folder")).expect("a section");
+    for block in &blocks(section)[..2] {
+        let block = format!("PATH=$PATH:'{}'\n{block}", toolchain.display());
+        let mut shell = shell(&block, &place.path(""));
+        let output = shell.env("POCKETMESH_HOME", place.home()).output();
+        let output = output.expect("bash");
+        assert!(output.status.success(), "{block}\n{output:?}");
+    }
+    let read = |path: &str| std::fs::read(place.path(path)).expect("a returned file");
+    assert_eq!(read("results/slow.txt"), b"1105\n");
+    assert_eq!(read("results/fast.txt"), b"6192\n");
+    for number in 0..12 {
+        let grey = [b"P5 2 1 255\n".as_slice(), &[number, 9]].concat();
+        assert_eq!(read(&format!("grey/pic {number}.pgm")), grey);
+    }
+}
+
+#[test]
 fn the_mesh_by_hand_runs_jobs_and_a_chat() {
     // These daemons have the default settings: they would find others of the kind by mDNS, and they
     // work only with processor time that nobody else wants.

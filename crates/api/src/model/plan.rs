@@ -188,6 +188,7 @@ impl Plan {
                 len: self.model.len,
             }],
             input_name: String::new(),
+            folder: None,
             reduce: None,
             check: kind.check().map(Builtin::id),
             stream: false,

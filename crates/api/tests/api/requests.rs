@@ -181,6 +181,7 @@ fn job(input: Input) -> SubmitJob {
         input,
         files: Vec::new(),
         input_name: String::new(),
+        folder: None,
         reduce: Some(Reduce {
             program: BlobId::of(b"sum"),
             args: vec![],
@@ -250,6 +251,7 @@ async fn jobs_arrive_as_they_were_described() {
                 len: 1,
             }],
             input_name: "input.txt".into(),
+            folder: None,
             ..job(Input::Split {
                 header: false,
                 sources: vec![source],

@@ -276,6 +276,7 @@ pub fn task_files(index: u64) -> TaskFiles {
         is_added: false,
     });
     TaskFiles {
+        lookups: None,
         index,
         files: files.collect(),
         folders: Vec::new(),
@@ -375,6 +376,8 @@ pub fn report(job: JobSummary) -> Report {
         unchecked: Vec::new(),
         retracted: None,
         working_folder: None,
+        returns_since: None,
+        has_lookups: false,
     }
 }
 
@@ -408,6 +411,7 @@ pub fn task(id: JobId, index: u64) -> JobTask {
             files: empty,
             inputs: Output::default(),
             input_name: String::new(),
+            folder: None,
             tasks: 20,
             first_index: 100,
             check: None,

@@ -117,6 +117,7 @@ pub fn execute(engine: &Engine, program: &Program, calls: &[u8]) -> Executed {
         stdin: calls.to_vec().into(),
         files: Arc::new(files),
         input_name: "input".into(),
+        folder: None,
         tap: None,
         limits: TaskLimits {
             fuel: Fuel(5_000_000),

@@ -1,4 +1,4 @@
-//! The values of `{input.name}` and `{input.path}`. specs/protocol/jobs.md §8.
+//! The values of `{input.name}`, `{input.stem}` and `{input.path}`. specs/protocol/jobs.md §8.
 //!
 //! They are in one of the job's files under `/in`. So the job's id covers them, and workers, proofs
 //! and receipts get them like any other file.
@@ -7,12 +7,16 @@ use crate::blobs::trees;
 use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::Run;
-use pocketmesh_types::{Output, TaskIndex, Tree, limits, placeholder::fill_names};
+use pocketmesh_types::{
+    Output, TaskIndex, Tree, limits,
+    placeholder::{fill_names, with_names},
+    working_folder,
+};
 use serde::{Deserialize, Serialize};
 use std::{io, ops::Range};
 
 /// The name of the list under `/in`.
-pub const FILE: &str = ".input-paths.json";
+pub const FILE: &str = working_folder::INPUT_PATHS;
 
 /// For each input file in order, the position behind its last task, and its path.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -60,9 +64,18 @@ impl InputPaths {
         Some((path, before.last().map_or(0, |(start, _)| *start)..*end))
     }
 
-    /// Replaces the two placeholders in the arguments of a task.
+    /// Replaces the names in the arguments of a task.
     fn fill(&self, args: &[String], task: TaskIndex) -> Option<Vec<String>> {
         filled(args, self.of(task)?.0)
+    }
+
+    /// The same for all of a run, also for the paths that it returns.
+    fn complete(&self, run: &mut Run, task: TaskIndex) -> Option<()> {
+        run.args = self.fill(&run.args, task)?;
+        if let Some(plan) = &mut run.folder {
+            plan.cells = with_names(std::mem::take(&mut plan.cells), self.of(task)?.0);
+        }
+        Some(())
     }
 
     fn are_short(&self) -> bool {
@@ -86,6 +99,28 @@ impl Namer {
         files: Output,
         task: TaskIndex,
     ) -> io::Result<Vec<String>> {
+        self.with_paths(store, files, |paths| paths.fill(args, task))
+    }
+
+    /// The same for all of a sandboxed run, if its job has names.
+    pub fn complete(&self, store: &Store, run: &mut Run) -> io::Result<()> {
+        match run.named_input {
+            Some(task) => self.with_paths(store, run.files, |paths| paths.complete(run, task)),
+            None => Ok(()),
+        }
+    }
+
+    /// The path of a task's input.
+    pub fn path(&self, store: &Store, files: Output, task: TaskIndex) -> io::Result<String> {
+        self.with_paths(store, files, |paths| Some(paths.of(task)?.0.into()))
+    }
+
+    fn with_paths<T>(
+        &self,
+        store: &Store,
+        files: Output,
+        read: impl FnOnce(&InputPaths) -> Option<T>,
+    ) -> io::Result<T> {
         let invalid = || {
             let why = "the paths of its inputs cannot be read";
             io::Error::new(io::ErrorKind::InvalidData, why)
@@ -99,7 +134,7 @@ impl Namer {
                 other.insert((files, paths.ok_or_else(invalid)?))
             }
         };
-        paths.fill(args, task).ok_or_else(invalid)
+        read(paths).ok_or_else(invalid)
     }
 }
 
@@ -111,7 +146,7 @@ pub fn complete<B: AsRef<[u8]>>(
 ) -> Option<Run> {
     if let Some(task) = run.named_input.take() {
         let list = read(InputPaths::locate(files)?)?;
-        run.args = InputPaths::parse(list.as_ref())?.fill(&run.args, task)?;
+        InputPaths::parse(list.as_ref())?.complete(&mut run, task)?;
     }
     Some(run)
 }

@@ -28,8 +28,8 @@ use pocketmesh_sandbox::{
     Blob, Failure, Priority, Stdin, Submission, Task, profile_id, sealed::Sealed,
 };
 use pocketmesh_types::{
-    BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
-    TaskIndex, TaskInput, UnixTime,
+    BlobId, Fuel, Hash, JobId, JobSpec, Lookups, Outcome, Output, PerGib, Policy, Price, ProfileId,
+    TaskIndex, TaskInput, UnixTime, WorkingFolder,
     job::TaskLimits,
     limits,
     tree::{File, Tree},
@@ -106,6 +106,8 @@ pub struct LocalTask {
     /// The name under which the task also finds its standard input in `/in`. If it is empty, there
     /// is no such file.
     pub input_name: String,
+    /// If set, the task also finds the files in the folder where it starts.
+    pub folder: Option<WorkingFolder>,
     pub limits: TaskLimits,
 }
 
@@ -136,6 +138,8 @@ pub struct LocalRun {
     pub stderr: Vec<u8>,
     /// The files that the task left under `/out`, sorted by path.
     pub files: Vec<LocalFile>,
+    /// What it has looked for in its working folder.
+    pub lookups: Lookups,
     /// The time the task took, after its program was compiled and loaded.
     pub ran_in: Duration,
     /// The part of that in which it had a core.
@@ -285,7 +289,12 @@ pub(crate) fn execute(
     })?;
     let executed = executed.into_inline().ok_or(LocalError::Gone)?;
     let ran_in = began.elapsed();
-    let written = executed.written;
+    let mut written = executed.written;
+    let mut records = written
+        .files
+        .extract_if(.., |file| file.path == Lookups::FILE);
+    let text = records.next().map(|file| file.bytes).unwrap_or_default();
+    drop(records);
     let files = written.files.into_iter().map(|file| LocalFile {
         path: file.path,
         bytes: file.bytes,
@@ -297,6 +306,7 @@ pub(crate) fn execute(
         stdout: written.stdout,
         stderr: written.stderr,
         files: files.collect(),
+        lookups: Lookups::from_text(&String::from_utf8_lossy(&text)),
         ran_in,
         processor_time: executed.took,
     })
@@ -312,6 +322,7 @@ fn warm_up(task: &Task) -> Task {
         stdin: Stdin::default(),
         files: Arc::default(),
         input_name: String::new(),
+        folder: None,
         tap: None,
         limits: TaskLimits {
             fuel: Fuel(1),
@@ -399,6 +410,7 @@ pub(super) fn job_of_one_task(program: Output, files: &Tree, limits: TaskLimits)
         files: Output::of(files.to_text().as_bytes()),
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks: 1,
         first_index: 0,
         check: None,
@@ -432,6 +444,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         args: local.args,
         env: local.env,
         input_name: local.input_name,
+        folder: local.folder.map(Box::new),
         first_index: local.index,
         profile: profile_id().newest(),
         epoch: EPOCH,
@@ -447,6 +460,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
     let position = (local.index % u64::from(limits::TASKS_PER_JOB_MAX)) as TaskIndex;
     let task = Task {
         args: job.args_of(0),
+        folder: (job.folder.as_ref()).map(|folder| folder.plan(&job, 0).folder),
         clock_offset: Run::clock_offset(&job, position, &seed),
         program: job.program,
         name: job.name,

@@ -165,6 +165,7 @@ pub(crate) mod tests {
             files: Output::default(),
             inputs: Output::default(),
             input_name: String::new(),
+            folder: None,
             tasks: 1,
             first_index: 0,
             check: None,

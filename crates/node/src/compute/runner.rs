@@ -13,7 +13,9 @@ use pocketmesh_sandbox::{
     self as sandbox, Executor, Failure, LoadError, OutputData, Priority, ProgramError, Stdin,
     Submission, Tap, Task, Ticket,
 };
-use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
+use pocketmesh_types::{
+    BlobId, Bytes, Output, TaskInput, Tree, limits, placeholder::Row, working_folder::ROW_BYTES_MAX,
+};
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle,
@@ -133,17 +135,19 @@ impl TaskRunner {
 
     /// Completes the arguments of a run, and returns its standard input and its files.
     fn read_inputs(&self, run: &mut Run) -> io::Result<(Stdin, Arc<Tree>)> {
+        let has_row = run.folder.as_ref().is_some_and(|plan| plan.has_row);
+        let held_max = if has_row {
+            ROW_BYTES_MAX
+        } else {
+            STDIN_HELD_BYTES
+        };
         let stdin = match &run.stdin {
             TaskInput::None => Stdin::default(),
             TaskInput::Inline(bytes) => bytes.to_vec().into(),
-            &TaskInput::Blob(blob, len) if len <= STDIN_HELD_BYTES => {
-                self.store.get(blob, len)?.into()
-            }
+            &TaskInput::Blob(blob, len) if len <= held_max => self.store.get(blob, len)?.into(),
             &TaskInput::Blob(id, len) => Stdin::Blob(Output { id, len }),
         };
-        if let Some(task) = run.named_input {
-            run.args = self.namer.fill(&self.store, &run.args, run.files, task)?;
-        }
+        self.namer.complete(&self.store, run)?;
         Ok((stdin, self.read_tree(run.files)?))
     }
 
@@ -313,7 +317,18 @@ impl TaskRunner {
 }
 
 /// Converts a run of the protocol into a task of the sandbox.
-pub fn task_of(run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
+pub fn task_of(mut run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
+    // No daemon submits a job whose rows do not fit. For any other, all peers must still agree.
+    let folder = run.folder.map(|plan| {
+        let row = match &stdin {
+            Stdin::Inline(bytes) if plan.has_row && stdin.len() <= ROW_BYTES_MAX => {
+                serde_json::from_slice(bytes).unwrap_or_default()
+            }
+            _ => Row::new(),
+        };
+        let filled = plan.fill(&row, &mut run.args, &mut run.env);
+        filled.unwrap_or_default()
+    });
     Task {
         program: run.program,
         name: run.name,
@@ -322,6 +337,7 @@ pub fn task_of(run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
         stdin,
         files,
         input_name: run.input_name,
+        folder,
         tap: None,
         limits: run.limits,
         epoch: run.epoch,

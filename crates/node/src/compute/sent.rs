@@ -3,7 +3,7 @@
 //!
 //! `pocketmesh_native` moves files with blocking calls. Each stream has a thread of its own here.
 
-use super::parts::InputReader;
+use super::{input_paths::Namer, parts::InputReader};
 use crate::{admission::Admitted, blobs::Exchange, shortage::outlast};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::{
     BlobId, JobId, JobSpec, PeerId,
     limits::NATIVE_ROWS_BYTES_MAX,
-    placeholder::{Row, with_index},
+    placeholder::{Row, differs_by_task, with_index, with_names},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -184,7 +184,7 @@ pub fn lists_of<'a>(jobs: impl Iterator<Item = JobView<'a>>) -> BTreeSet<BlobId>
 /// What fills the paths of each task. None if all have the same paths. Blocks on the disk.
 pub fn rows_of(store: &Store, job: &JobSpec) -> Result<Vec<Row>, String> {
     let mut rows = read_rows(store, job)?;
-    if job.native.as_ref().is_some_and(|it| it.has_indexed_paths()) {
+    if job.paths().any(|path| differs_by_task(path)) {
         if job.tasks > INDEXED_TASKS_MAX {
             return Err(format!(
                 "at most {INDEXED_TASKS_MAX} tasks can have paths of their own: divide the job"
@@ -195,12 +195,19 @@ pub fn rows_of(store: &Store, job: &JobSpec) -> Result<Vec<Row>, String> {
             .zip(rows)
             .map(|(task, row)| with_index(row, job.index_of(task)));
         rows = indexed.collect();
+        if job.profile.has_input_names() {
+            let namer = Namer::default();
+            for (task, row) in (0..).zip(&mut rows) {
+                let path = namer.path(store, job.files, task).map_err(text)?;
+                *row = with_names(std::mem::take(row), &path);
+            }
+        }
     }
     Ok(rows)
 }
 
 fn read_rows(store: &Store, job: &JobSpec) -> Result<Vec<Row>, String> {
-    if !(job.has_inputs() && job.native.as_ref().is_some_and(|native| native.rows)) {
+    if !(job.has_inputs() && job.has_rows()) {
         return Ok(Vec::new());
     }
     let (_, sources) =

@@ -21,7 +21,7 @@ use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{
-    JobId, JobSpec, Native, Output, TaskIndex,
+    JobId, JobSpec, Lookups, Native, Output, TaskIndex,
     folder::{ADDED, Entry},
     placeholder::Row,
 };
@@ -162,9 +162,11 @@ pub struct Returns(Option<(JobSpec, Vec<Row>)>);
 impl Returns {
     /// Blocks on the disk.
     pub fn of(store: &Store, job: JobSpec) -> Result<Self, String> {
-        let has_none =
-            |native: &Native| native.returns.is_empty() && !native.sends_working_folder();
-        if job.native.as_deref().is_none_or(has_none) {
+        let may_add = job
+            .native
+            .as_deref()
+            .is_some_and(Native::sends_working_folder);
+        if job.returns().is_empty() && !may_add {
             return Ok(Self(None));
         }
         let rows = sent::rows_of(store, &job)?;
@@ -175,7 +177,7 @@ impl Returns {
     fn of_result(&self, result: &FinalTask) -> Option<Vec<String>> {
         let (job, rows) = self.0.as_ref()?;
         let row = rows.get(result.task as usize).cloned().unwrap_or_default();
-        let paths = job.native.as_ref()?.returns_of(&row).ok();
+        let paths = job.returns_of(&row).ok();
         paths.filter(|_| result.outcome.is_some_and(|it| job.is_success(it.exit)))
     }
 
@@ -216,6 +218,9 @@ fn lines_of(
         }
         bytes += ENTRY_BYTES + path.len();
         match entry {
+            Entry::File(file) if path == Lookups::FILE => {
+                line.lookups = Some(read_lookups(store, file.content)?);
+            }
             Entry::File(file) => line.files.push(OutputFile {
                 is_added: is_added && added::is_data(&path, file.mode),
                 path,
@@ -233,6 +238,18 @@ fn lines_of(
     }
     lines.extend((bytes > 0).then_some(line));
     Ok(lines)
+}
+
+fn read_lookups(store: &Store, text: Output) -> io::Result<Lookups> {
+    // The sandbox writes no longer one, and a line has room only for so much.
+    if text.len > Lookups::BYTES_MAX as u64 {
+        return Ok(Lookups {
+            is_incomplete: true,
+            ..Lookups::default()
+        });
+    }
+    let bytes = outlast(|| store.get(text.id, text.len))?;
+    Ok(Lookups::from_text(&String::from_utf8_lossy(&bytes)))
 }
 
 /// Counts the files that a job's tasks left. Returns `None` for a job with too many tasks to look
@@ -255,7 +272,7 @@ pub async fn count(
             io::Result::Ok(
                 sum + tree
                     .map_err(io::Error::other)?
-                    .map_or(0, |tree| tree.entries().len() as u64),
+                    .map_or(0, |tree| Lookups::files_besides(&tree)),
             )
         })
     });

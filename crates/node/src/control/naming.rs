@@ -1,4 +1,4 @@
-//! Gives a job that uses `{input.name}` or `{input.path}` what its workers need for them.
+//! Gives a job that uses the names of its inputs what its workers need for them.
 
 use super::{ControlServer, files::InputFiles, submit::PreparedJob};
 use crate::{
@@ -6,20 +6,32 @@ use crate::{
     compute::{input_names::InputParts, input_paths},
 };
 use pocketmesh_api::{Answer, Code, Failure, Input, InputFile, Refusal};
-use pocketmesh_types::placeholder::{fill_names, has_names};
+use pocketmesh_types::{
+    job::check_names,
+    placeholder::{fill_names, has_names},
+};
 
-/// Adds the paths of the input files to a job, if its arguments ask for them. Other jobs keep them
-/// secret.
+/// Adds the paths of the input files to a job, if its arguments or paths ask for them. Other jobs
+/// keep them secret.
 pub(super) async fn name_inputs(
     server: &ControlServer,
     input: &Input,
     mut prepared: PreparedJob,
 ) -> Answer<PreparedJob> {
+    let job = &mut prepared.job;
+    // A table may have a column of any name.
+    if !job.has_rows() {
+        check_names(job.args.iter().chain(job.paths())).map_err(Refusal::Bounds)?;
+    }
     let Input::Split { split, .. } = input else {
         return Ok(prepared);
     };
-    let job = &mut prepared.job;
-    if !job.args.iter().any(|arg| has_names(arg)) {
+    if !job
+        .args
+        .iter()
+        .chain(job.paths())
+        .any(|text| has_names(text))
+    {
         // No worker will undo the escape in `{{input.name}}`.
         job.args = job.args.iter().map(|arg| fill_names(arg, "")).collect();
         return Ok(prepared);

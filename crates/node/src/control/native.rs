@@ -7,7 +7,7 @@ use pocketmesh_api::{
     TrustStatus, native::GET_NATIVE, trust::GET_TRUST,
 };
 use pocketmesh_protocol::{JobOptions, compute::Placement};
-use pocketmesh_types::{BlobId, JobSpec, Native, NativeNeeds, PeerId, placeholder::Row};
+use pocketmesh_types::{BlobId, JobSpec, NativeNeeds, PeerId, placeholder::Row};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
@@ -141,7 +141,7 @@ pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answ
     let (store, spec) = (server.store.clone(), job.clone());
     let read = move || {
         let rows = sent::rows_of(&store, &spec)?;
-        check_returns(&native, &rows, &spec)?;
+        check_returns(&rows, &spec)?;
         folders.index(&mut native, &rows, &spec.env)?;
         Ok::<_, String>(native)
     };
@@ -151,12 +151,12 @@ pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answ
 }
 
 /// Fails if a task could not return a path, or if two would return the same.
-fn check_returns(native: &Native, rows: &[Row], job: &JobSpec) -> Result<(), String> {
+pub(super) fn check_returns(rows: &[Row], job: &JobSpec) -> Result<(), String> {
     // Without rows, two tasks stand for all.
     let alike = vec![Row::new(); job.tasks.min(2) as usize];
     let mut writers = BTreeMap::new();
     for (task, row) in (0..).zip(if rows.is_empty() { &alike } else { rows }) {
-        for path in native.returns_of(row).map_err(|error| error.to_string())? {
+        for path in job.returns_of(row).map_err(|error| error.to_string())? {
             if let Some(other) = writers.insert(path.clone(), task).filter(|it| *it != task) {
                 return Err(format!(
                     "tasks {} and {} would both return {path:?}: put {{index}}, or a column that \

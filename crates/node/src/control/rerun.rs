@@ -77,6 +77,7 @@ async fn prepare(
     check_blobs(server, &id, &earlier.spec).await?;
     change_native(server, &request, &mut earlier).await?;
     change_fan_in(&request, &mut earlier)?;
+    note_first_epoch(&request, &mut earlier.spec);
     let options = options(server, id, &request, &earlier).await?;
     let files = InputFiles::over(&server.store, earlier.spec.files, request.files).await?;
     files.check_input_name(&earlier.spec.input_name)?;
@@ -182,6 +183,14 @@ async fn list_sent_again(
     }
     let note = "sent files have changed; the tasks that run get them as they are now";
     Ok(vec![note.into()])
+}
+
+/// Results that the new job takes over must not replace what their owner has changed since they ran.
+fn note_first_epoch(request: &RerunJob, job: &mut JobSpec) {
+    if let Some(folder) = &mut job.folder {
+        let first = folder.first_epoch.unwrap_or(job.epoch);
+        folder.first_epoch = request.failed.then_some(first);
+    }
 }
 
 fn change_fan_in(request: &RerunJob, earlier: &mut Earlier) -> Answer<()> {

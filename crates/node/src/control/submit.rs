@@ -3,7 +3,7 @@
 
 use super::{
     audience, budget, files::InputFiles, naming, native, origins, programs, quote,
-    server::ControlServer,
+    server::ControlServer, working_folder,
 };
 use crate::{
     answers::{on_disk, put_failure},
@@ -129,10 +129,11 @@ async fn assemble_run(
     let check = request
         .check
         .map(|id| len_of(server, id).map(|len| Output { id, len }));
-    let mut job = JobSpec {
+    let job = JobSpec {
         program: request.program,
         program_len,
         native: request.native,
+        folder: request.folder,
         check: check.transpose()?,
         name: request.name,
         args: request.args,
@@ -157,7 +158,6 @@ async fn assemble_run(
         epoch: wall(),
         nonce: nonce()?,
     };
-    native::list_sent(server, &mut job).await?;
     let prepared = PreparedJob {
         placement,
         checkpoints: Vec::new(),
@@ -174,7 +174,18 @@ async fn assemble_run(
         inherited: request.step.map(|step| EarlierSteps::of(step).into()),
         notes: divided.notes,
     };
-    let prepared = naming::name_inputs(server, &request.input, prepared).await?;
+    complete(server, &request.input, prepared).await
+}
+
+/// Adds what depends on the tasks of a job: the names of their inputs, their paths, and their checks.
+async fn complete(
+    server: &ControlServer,
+    input: &Input,
+    prepared: PreparedJob,
+) -> Answer<PreparedJob> {
+    let mut prepared = naming::name_inputs(server, input, prepared).await?;
+    native::list_sent(server, &mut prepared.job).await?;
+    working_folder::check(server, &prepared.job, prepared.inputs).await?;
     quote::fit_checks(server, prepared).await
 }
 

@@ -583,6 +583,10 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         working_folder: (view.spec().native.as_ref())
             .filter(|native| !native.returns.is_empty() || native.sends_working_folder())
             .map(|native| native.working_folder.clone()),
+        returns_since: (view.spec().folder.as_ref())
+            .filter(|folder| !folder.returns.is_empty())
+            .map(|folder| folder.first_epoch.unwrap_or(view.spec().epoch)),
+        has_lookups: false,
         workers: rows,
         failed: Vec::new(),
         custodian: None,

@@ -20,7 +20,7 @@ use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskRe
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{FinalTask, Peer, compute::jobs::reduction::Reduction};
 use pocketmesh_types::{
-    BlobId, Exit, Fuel, Hash, JobId, JobSpec, Output, PeerId, TaskIndex, limits,
+    BlobId, Exit, Fuel, Hash, JobId, JobSpec, Lookups, Output, PeerId, TaskIndex, limits,
 };
 use std::{
     collections::BTreeMap,
@@ -108,7 +108,8 @@ impl TaskLister {
             if let Some(outcome) = result.outcome {
                 fuel = fuel.saturating_add(outcome.fuel.0);
                 let files = outlast(|| trees::read_folder(store, outcome.files)).map_err(text)?;
-                report.files += files.entries().len() as u64;
+                report.files += Lookups::files_besides(&files);
+                report.has_lookups |= files.entries().contains_key(Lookups::FILE);
                 if !self.is_reduced {
                     // Opened in any case, to notice if it is gone.
                     let stdout = stdout_of(&result, store).map_err(text)?;

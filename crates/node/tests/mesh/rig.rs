@@ -39,6 +39,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         input,
         files: vec![],
         input_name: String::new(),
+        folder: None,
         reduce: None,
         check: None,
         ok_codes: vec![],

@@ -5,8 +5,8 @@ use crate::{context::Context, input::Item};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{
-    BlobId, Checkpoint, ClaimId, Hash, JobId, JobSpec, Native, Output, PeerId, TaskIndex,
-    TaskInput, UnixTime, job::TaskLimits,
+    BlobId, Checkpoint, ClaimId, FolderPlan, Hash, JobId, JobSpec, Native, Output, PeerId,
+    TaskIndex, TaskInput, UnixTime, job::TaskLimits,
 };
 use pocketmesh_wire::message::FileQuery;
 
@@ -187,6 +187,8 @@ pub struct Run {
     pub files: Output,
     /// The name under which standard input also appears in `/in`. Empty if it does not.
     pub input_name: String,
+    /// The task's working folder, if its job has one. The driver fills in its row.
+    pub folder: Option<Box<FolderPlan>>,
     /// The most that the task may use.
     pub limits: TaskLimits,
     /// The job's creation time.
@@ -214,6 +216,7 @@ impl Run {
     ) -> Self {
         let program = job.program_of(task);
         let stream = job.stream && job.checked_by(task).is_none();
+        let folder = (job.folder.as_ref()).map(|folder| Box::new(folder.plan(job, task)));
         // A check draws the same random numbers as its task.
         let task = job.checked_by(task).unwrap_or(task);
         let Hash(seed) = Hash::of_parts(
@@ -230,6 +233,7 @@ impl Run {
             stdin,
             files: job.files,
             input_name: job.input_name.clone(),
+            folder,
             limits: job.limits,
             epoch: job.epoch,
             clock_offset: Self::clock_offset(job, task, &seed),

@@ -102,6 +102,11 @@ impl Outgoing {
 pub(super) struct Head(Vec<u8>);
 
 impl Head {
+    /// Its length in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn u8(mut self, value: u8) -> Self {
         self.0.push(value);
         self

@@ -9,7 +9,7 @@ use crate::executor::Priority;
 use crate::profile::Backend;
 use crate::task::Task;
 use pocketmesh_types::job::TaskLimits;
-use pocketmesh_types::{BlobId, Fuel, Tree, UnixTime};
+use pocketmesh_types::{BlobId, Fuel, TaskFolder, Tree, UnixTime};
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,12 +144,49 @@ pub(super) fn encode_task(sequence: u64, program: u64, tree: u64, task: &Task) -
         .u64(memory)
         .u64(output)
         .u64(wall_ms);
+    head = encode_folder(head, task.folder.as_ref());
     let tap = task.tap.as_ref();
     head.u64(task.epoch.0)
         .u64(task.clock_offset.as_nanos().try_into().unwrap_or(u64::MAX))
         .array(&task.seed)
         .u8(u8::from(tap.is_some_and(|tap| tap.stdout.is_some())))
         .u8(u8::from(tap.is_some_and(|tap| tap.stderr.is_some())))
+}
+
+fn encode_folder(mut head: Head, folder: Option<&TaskFolder>) -> Head {
+    head = head.u8(folder.is_some().into());
+    let Some(folder) = folder else {
+        return head;
+    };
+    for texts in [&folder.left_out, &folder.returns] {
+        head = head.u32(texts.len() as u32);
+        head = texts.iter().fold(head, |head, text| head.text(text));
+    }
+    head = head.u32(folder.ok_codes.len() as u32);
+    let codes = folder.ok_codes.iter();
+    codes
+        .fold(head, |head, code| head.u32(code.cast_unsigned()))
+        .u8(folder.records_lookups.into())
+}
+
+fn decode_folder(fields: &mut Fields<'_>) -> Result<Option<TaskFolder>, Malformed> {
+    if !fields.bool()? {
+        return Ok(None);
+    }
+    Ok(Some(TaskFolder {
+        left_out: decode_texts(fields)?,
+        returns: decode_texts(fields)?,
+        ok_codes: (0..fields.count(4)?)
+            .map(|_| fields.u32().map(u32::cast_signed))
+            .collect::<Result<_, _>>()?,
+        records_lookups: fields.bool()?,
+    }))
+}
+
+fn decode_texts(fields: &mut Fields<'_>) -> Result<Vec<String>, Malformed> {
+    (0..fields.count(4)?)
+        .map(|_| fields.text(HEAD_BYTES_MAX).map(str::to_owned))
+        .collect()
 }
 
 /// The head of the last task's standard input, if that comes as the descriptor of a file.
@@ -163,7 +200,8 @@ pub(super) fn can_carry(task: &Task) -> bool {
     let env = task.env.iter().map(|(key, value)| key.len() + value.len());
     let count = task.args.len() + 2 * task.env.len();
     let text: usize = args.chain(env).sum::<usize>() + task.name.len() + task.input_name.len();
-    text + count * size_of::<u32>() <= HEAD_BYTES_MAX - TASK_FIELDS_BYTES
+    let folder = encode_folder(Head::default(), task.folder.as_ref());
+    text + folder.bytes() + count * size_of::<u32>() <= HEAD_BYTES_MAX - TASK_FIELDS_BYTES
         && task.stdin.len() <= BULK_BYTES_MAX as u64
 }
 
@@ -262,9 +300,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
     let tree = fields.u64()?;
     let text = |fields: &mut Fields<'_>| fields.text(HEAD_BYTES_MAX).map(str::to_owned);
     let name = text(&mut fields)?;
-    let args = (0..fields.count(4)?)
-        .map(|_| text(&mut fields))
-        .collect::<Result<_, _>>()?;
+    let args = decode_texts(&mut fields)?;
     let env = (0..fields.count(8)?)
         .map(|_| Ok((text(&mut fields)?, text(&mut fields)?)))
         .collect::<Result<_, _>>()?;
@@ -275,6 +311,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         output: fields.u64()?,
         wall_ms: fields.u64()?,
     };
+    let folder = decode_folder(&mut fields)?;
     let epoch = UnixTime(fields.u64()?);
     let clock_offset = Duration::from_nanos(fields.u64()?);
     let seed = fields.array()?;
@@ -290,6 +327,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         stdin: stdin.into(),
         files: Arc::default(),
         input_name,
+        folder,
         tap: None,
         limits,
         epoch,
@@ -332,6 +370,12 @@ mod tests {
             stdin: b"in".to_vec().into(),
             files: Arc::default(),
             input_name: "i".into(),
+            folder: Some(TaskFolder {
+                left_out: vec!["l".into()],
+                returns: vec!["r".into(), "s".into()],
+                ok_codes: vec![-1],
+                records_lookups: true,
+            }),
             tap: None,
             limits: TaskLimits {
                 fuel: Fuel(1),

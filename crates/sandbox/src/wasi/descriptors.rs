@@ -106,6 +106,8 @@ pub(super) struct OpenFile {
 #[derive(Debug)]
 pub(super) struct OpenDirectory {
     pub(super) ino: Ino,
+    /// Its path in the working folder when it was opened. Only set if lookups are recorded.
+    pub(super) path: String,
     preopened: bool,
     /// The entries as they were when the program began to list them. Kept while it lists them.
     pub(super) listing: Option<Listing>,
@@ -128,6 +130,7 @@ impl Default for Descriptors {
         objects.extend([Stream::Input, Stream::Output, Stream::Error].map(Object::Stream));
         objects.push(Object::Directory(OpenDirectory {
             ino: ROOT,
+            path: ".".into(),
             preopened: true,
             listing: None,
         }));
@@ -144,6 +147,7 @@ impl OpenDirectory {
     pub(super) fn new(ino: Ino) -> Self {
         Self {
             ino,
+            path: String::new(),
             preopened: false,
             listing: None,
         }

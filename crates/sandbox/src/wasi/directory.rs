@@ -9,6 +9,7 @@ use super::descriptors::OpenDirectory;
 use super::errno::Errno;
 use super::guest::{BYTE_FUEL, CallResult, Guest, ITEM_FUEL, call};
 use super::host::Host;
+use super::lookups;
 use super::stat::{FILETYPE_DIRECTORY, filetype};
 use super::tree::{Ino, Nodes};
 use crate::limiter::Limiter;
@@ -51,9 +52,9 @@ impl Listing {
             .sum();
         Ok(memory.take(charged).then(|| {
             let kind = |ino| filetype(&nodes.node(ino).kind);
-            let entries = children
-                .iter()
-                .map(|(name, &ino)| (name.clone(), ino, kind(ino)))
+            let entries = nodes
+                .entries(directory)
+                .map(|(name, ino)| (name.into(), ino, kind(ino)))
                 .collect();
             Self { entries, charged }
         }))
@@ -78,6 +79,7 @@ fn readdir(
     if cookie == 0 {
         forget(guest, fd)?;
     }
+    lookups::note_listing(guest.host(), fd, ino);
     let host = guest.host();
     let page = Page::fill(
         host.descriptors.directory(fd)?,
@@ -153,11 +155,10 @@ impl Page {
             }
             None => {
                 let kind = |ino| filetype(&nodes.node(ino).kind);
-                let entries = here
-                    .children
-                    .iter()
+                let entries = nodes
+                    .entries(directory.ino)
                     .skip(beyond)
-                    .map(|(name, &ino)| (&**name, ino, kind(ino)));
+                    .map(|(name, ino)| (name, ino, kind(ino)));
                 page.extend(dots.chain(entries), cookie);
                 page.walked += beyond.min(here.children.len());
             }

@@ -8,7 +8,7 @@ use super::descriptors::{FLAG_APPEND, Object};
 use super::errno::Errno;
 use super::guest::{BYTE_FUEL, CallError, CallResult, Guest, call};
 use super::host::Host;
-use super::tree::{Content, Ino, Kind};
+use super::tree::{Chunks, Content, Ino, Kind};
 use super::vectors::Vectors;
 use crate::run::Termination;
 use std::collections::TryReserveError;
@@ -199,6 +199,7 @@ fn write(
     };
     let vectors = Vectors::read(guest, list, count)?;
     guest.check(moved, 4)?;
+    copy_placed(guest, file.ino, u64::MAX)?;
     let size = guest.host().files.nodes().content(file.ino)?.len();
     let start = at.unwrap_or(if appends { size } else { file.at });
     let wanted = vectors.len().min(MOVE_BYTES_MAX);
@@ -268,6 +269,7 @@ pub(super) fn resize(guest: &mut Guest<'_>, ino: Ino, size: u64) -> CallResult {
     if i64::try_from(size).is_err() {
         return Err(Errno::Fbig.into());
     }
+    copy_placed(guest, ino, size)?;
     let host = guest.host();
     let before = host.files.nodes().content(ino)?.len();
     let growth = size.saturating_sub(before);
@@ -276,6 +278,29 @@ pub(super) fn resize(guest: &mut Guest<'_>, ino: Ino, size: u64) -> CallResult {
     }
     guest.charge(growth * BYTE_FUEL)?;
     grow(guest.host(), ino, before, size)
+}
+
+/// If a file still shares its bytes with `/in`, gives it a copy of the first `len_max` of them.
+fn copy_placed(guest: &mut Guest<'_>, ino: Ino, len_max: u64) -> CallResult {
+    let host = guest.host();
+    let Content::Placed(bytes) = host.files.nodes().content(ino)? else {
+        return Ok(());
+    };
+    let len = len_max.min(bytes.len() as u64);
+    let bytes = bytes.slice(0, len as usize);
+    if len > host.limiter.left() {
+        return Err(Errno::Nospc.into());
+    }
+    guest.charge(len * BYTE_FUEL)?;
+    let host = guest.host();
+    if !host.limiter.take(len) {
+        return Err(Errno::Nospc.into());
+    }
+    let mut chunks = Chunks::default();
+    chunks.set_len(len).map_err(no_memory)?;
+    chunks.write(0, &bytes).map_err(no_memory)?;
+    host.files.nodes().node_mut(ino).kind = Content::Written(chunks).into();
+    Ok(())
 }
 
 /// Sets a file's length and updates the memory limit. The caller has checked that there is room.

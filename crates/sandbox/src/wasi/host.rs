@@ -3,17 +3,18 @@
 use super::Means;
 use super::clock::Clocks;
 use super::descriptors::Descriptors;
+use super::lookups::Recorder;
 use super::random::GuestRng;
 use super::streams::{Input, Written as Streams};
-use super::tree::{Inputs, Nodes};
+use super::tree::{Flaw, Inputs, Nodes};
 use crate::contents::Contents;
 use crate::engine::LoadError;
 use crate::limiter::Limiter;
 use crate::mappings::Mappings;
 use crate::program::ProgramError;
 use crate::run::TimeLimit;
-use crate::task::{Failure, Stdin, Task, Written};
-use pocketmesh_types::Fuel;
+use crate::task::{CollectedFile, Failure, Stdin, Task, Written};
+use pocketmesh_types::{Exit, Fuel, Lookups, folder::is_within, job};
 use wasmtime::{Instance, Memory, Store};
 
 /// The state of the host for one task.
@@ -26,6 +27,8 @@ pub(crate) struct Host {
     pub(super) written: Streams,
     pub(super) descriptors: Descriptors,
     pub(super) files: Files,
+    /// `None` if nobody judges what the program looks for.
+    pub(crate) lookups: Option<Recorder>,
     pub(super) rng: GuestRng,
     pub(crate) clocks: Clocks,
     pub(super) fuel_limit: Fuel,
@@ -50,6 +53,26 @@ impl Files {
     pub(super) fn nodes(&mut self) -> &mut Nodes {
         self.nodes.get_or_insert_with(|| Nodes::new(&self.inputs))
     }
+
+    /// The files of the result, unless they are too many or have more than `bytes_max`. A flaw
+    /// counts only after an `exit` that is a success.
+    fn collect(mut self, exit: Exit, bytes_max: u64) -> Option<(Vec<CollectedFile>, Option<Flaw>)> {
+        let folder = self.inputs.folder.as_ref();
+        if folder.is_some_and(|folder| !folder.returns.is_empty()) {
+            self.nodes();
+        }
+        match (self.nodes, self.inputs.folder) {
+            (None, _) => Some((Vec::new(), None)),
+            (Some(nodes), None) => Some((nodes.collect(bytes_max)?, None)),
+            (Some(nodes), Some(folder)) => {
+                let (files, flaw) = nodes.collect_folder(&folder.returns, bytes_max)?;
+                Some((
+                    files,
+                    flaw.filter(|_| job::is_success(exit, &folder.ok_codes)),
+                ))
+            }
+        }
+    }
 }
 
 impl Host {
@@ -61,8 +84,10 @@ impl Host {
                 "the task's standard input has not been loaded".into(),
             ));
         };
-        let inputs =
-            Inputs::new(&task.files, contents, &task.input_name, &stdin).ok_or_else(|| {
+        let records = task.folder.as_ref().filter(|folder| folder.records_lookups);
+        let lookups = records.map(|_| Recorder::default());
+        let inputs = Inputs::new(&task.files, contents, &task.input_name, &stdin, task.folder)
+            .ok_or_else(|| {
                 Failure::Host("the loaded files are not those of the task's tree".into())
             })?;
         let files = inputs.bytes();
@@ -87,6 +112,7 @@ impl Host {
                 inputs,
                 nodes: None,
             },
+            lookups,
             rng: GuestRng::new(task.seed),
             clocks: Clocks::new(task.epoch, task.clock_offset),
             fuel_limit: task.limits.fuel,
@@ -124,27 +150,51 @@ impl Host {
         }
     }
 
-    /// The task's output, and whether its files fit the output limit. If they do not, none of them
-    /// is included.
-    pub(crate) fn into_written(self) -> (Written, bool) {
+    /// The output of a task that has ended with `exit`, and why its files fail it, if they do.
+    pub(crate) fn into_written(self, exit: Exit) -> (Written, Result<(), Unfit>) {
         let Streams {
             stdout,
             stderr,
             left,
             ..
         } = self.written;
-        let files = self
-            .files
-            .nodes
-            .map_or(Some(Vec::new()), |nodes| nodes.collect(left));
-        let fits = files.is_some();
-        (
-            Written {
-                stdout,
-                stderr,
-                files: files.unwrap_or_default(),
-            },
-            fits,
-        )
+        let (mut files, fit) = match self.files.collect(exit, left) {
+            Some((files, None)) => (files, Ok(())),
+            Some((files, Some(flaw))) => (files, Err(Unfit::Flawed(flaw))),
+            None => (Vec::new(), Err(Unfit::TooLarge)),
+        };
+        if let Some(recorder) = self
+            .lookups
+            .filter(|_| !matches!(fit, Err(Unfit::TooLarge)))
+        {
+            add_lookups(&mut files, &recorder);
+        }
+        let written = Written {
+            stdout,
+            stderr,
+            files,
+        };
+        (written, fit)
+    }
+}
+
+/// Why the files of a task fail it.
+pub(crate) enum Unfit {
+    /// They exceed the output limit, so none of them is included.
+    TooLarge,
+    Flawed(Flaw),
+}
+
+/// The name is reserved, so that no program writes its own record.
+fn add_lookups(files: &mut Vec<CollectedFile>, recorder: &Recorder) {
+    files.retain(|file| !is_within(&file.path, Lookups::FILE));
+    let text = recorder.to_text();
+    if !text.is_empty() {
+        let file = CollectedFile {
+            path: Lookups::FILE.into(),
+            bytes: text.into_bytes(),
+        };
+        let at = files.partition_point(|other| other.path < file.path);
+        files.insert(at, file);
     }
 }

@@ -207,7 +207,7 @@ fn optional(guest: &mut Guest<'_>, at: u32, len: u64) -> CallResult<Range<usize>
 
 fn part_of_file(host: &mut Host, fd: u32, at: u64, len: u64) -> Result<SharedBytes, Errno> {
     let file = *host.descriptors.file(fd, Errno::Badf, Errno::Badf)?;
-    let (Content::Input(bytes) | Content::Stdin(bytes), true) =
+    let (Content::Input(bytes) | Content::Placed(bytes) | Content::Stdin(bytes), true) =
         (host.files.nodes().content(file.ino)?, file.reads)
     else {
         return Err(Errno::Badf);

@@ -8,6 +8,7 @@ use super::errno::Errno;
 use super::files;
 use super::guest::{BYTE_FUEL, CallResult, Guest, call};
 use super::host::Host;
+use super::lookups::{self, Purpose};
 use super::tree::{Ino, Kind, Place};
 use pocketmesh_types::limits;
 use wasmtime::{Caller, Linker};
@@ -40,10 +41,11 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
          flags: u32,
          opened: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
+                let (base, path) = read(guest, fd, path, len, purpose_of_opening(how))?;
                 guest.check(opened, 4)?;
-                let fd = Open::new(how, rights, flags)?.open(guest, base, &path)?;
-                guest.write_u32(opened, fd)
+                let new = Open::new(how, rights, flags)?.open(guest, base, &path)?;
+                lookups::note_opened(guest.host(), fd, &path, new);
+                guest.write_u32(opened, new)
             })
         },
     )?;
@@ -52,7 +54,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         "path_create_directory",
         |caller: Caller<'_, Host>, fd: u32, path: u32, len: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
+                let (base, path) = read(guest, fd, path, len, Purpose::MakeDirectory)?;
                 create_directory(guest, base, &path)
             })
         },
@@ -62,7 +64,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         "path_remove_directory",
         |caller: Caller<'_, Host>, fd: u32, path: u32, len: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
+                let (base, path) = read(guest, fd, path, len, Purpose::Remove)?;
                 let host = guest.host();
                 let nodes = host.files.nodes();
                 Ok(nodes.remove_directory(&nodes.resolve(base, &path)?, &mut host.limiter)?)
@@ -74,10 +76,8 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         "path_unlink_file",
         |caller: Caller<'_, Host>, fd: u32, path: u32, len: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
-                let host = guest.host();
-                let nodes = host.files.nodes();
-                Ok(nodes.unlink(&nodes.resolve(base, &path)?, &mut host.limiter)?)
+                let (base, path) = read(guest, fd, path, len, Purpose::Remove)?;
+                unlink(guest.host(), base, &path)
             })
         },
     )?;
@@ -92,9 +92,9 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
          new_path: u32,
          new_len: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
-                let (new_base, new_path) = read(guest, new_fd, new_path, new_len)?;
-                rename(guest, (base, &path), (new_base, &new_path))
+                let from = read(guest, fd, path, len, Purpose::Open)?;
+                let to = read(guest, new_fd, new_path, new_len, Purpose::Replace)?;
+                rename(guest, from, to)
             })
         },
     )?;
@@ -110,7 +110,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
          _target_len: u32,
          _used: u32| {
             call(caller, |guest| {
-                let (base, path) = read(guest, fd, path, len)?;
+                let (base, path) = read(guest, fd, path, len, Purpose::Test)?;
                 guest.host().files.nodes().find(base, &path)?;
                 Err(Errno::Inval.into())
             })
@@ -126,6 +126,7 @@ pub(super) fn read(
     fd: u32,
     path: u32,
     len: u32,
+    purpose: Purpose,
 ) -> CallResult<(Ino, String)> {
     let base = guest.host().descriptors.directory(fd)?.ino;
     if len as usize > PATH_BYTES_MAX {
@@ -135,7 +136,18 @@ pub(super) fn read(
     let path = String::from_utf8(guest.bytes(path, len)?.to_vec()).map_err(|_| Errno::Ilseq)?;
     let names = path.split('/').filter(|name| !name.is_empty()).count();
     guest.charge(names as u64 * NAME_FUEL)?;
+    lookups::note_path(guest.host(), fd, &path, purpose);
     Ok((base, path))
+}
+
+fn purpose_of_opening(how: u32) -> Purpose {
+    if how & (OPEN_EXCLUSIVE | OPEN_DIRECTORY) != 0 {
+        Purpose::Test
+    } else if how == OPEN_CREATE | OPEN_TRUNCATE {
+        Purpose::Replace
+    } else {
+        Purpose::Open
+    }
 }
 
 /// How to open a file or directory.
@@ -254,11 +266,16 @@ fn create_directory(guest: &mut Guest<'_>, base: Ino, path: &str) -> CallResult 
     Ok(())
 }
 
-fn rename(guest: &mut Guest<'_>, from: (Ino, &str), to: (Ino, &str)) -> CallResult {
+fn unlink(host: &mut Host, base: Ino, path: &str) -> CallResult {
+    let nodes = host.files.nodes();
+    Ok(nodes.unlink(&nodes.resolve(base, path)?, &mut host.limiter)?)
+}
+
+fn rename(guest: &mut Guest<'_>, from: (Ino, String), to: (Ino, String)) -> CallResult {
     let host = guest.host();
     let nodes = host.files.nodes();
-    let from = nodes.resolve(from.0, from.1)?;
-    let to = nodes.resolve(to.0, to.1)?;
+    let from = nodes.resolve(from.0, &from.1)?;
+    let to = nodes.resolve(to.0, &to.1)?;
     let renamed = nodes.renamed(&from, &to)?;
     guest.charge(renamed.visited * NAME_FUEL)?;
     let host = guest.host();

@@ -5,6 +5,7 @@ use super::descriptors::Object;
 use super::errno::Errno;
 use super::guest::{CallResult, Guest, call};
 use super::host::Host;
+use super::lookups::Purpose;
 use super::paths;
 use super::tree::{Ino, Kind};
 use wasmtime::{Caller, Linker};
@@ -31,7 +32,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         "path_filestat_get",
         |caller: Caller<'_, Host>, fd: u32, _lookup: u32, path: u32, len: u32, stat: u32| {
             call(caller, |guest| {
-                let (base, path) = paths::read(guest, fd, path, len)?;
+                let (base, path) = paths::read(guest, fd, path, len, Purpose::Test)?;
                 guest.check(stat, STAT_BYTES)?;
                 let ino = guest.host().files.nodes().find(base, &path)?;
                 write(guest, ino, stat)
@@ -64,7 +65,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
          _modified: u64,
          which: u32| {
             call(caller, |guest| {
-                let (base, path) = paths::read(guest, fd, path, len)?;
+                let (base, path) = paths::read(guest, fd, path, len, Purpose::Test)?;
                 let ino = guest.host().files.nodes().find(base, &path)?;
                 set_times(guest, ino, which)
             })

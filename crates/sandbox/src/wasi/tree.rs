@@ -2,7 +2,8 @@
 //! `/tmp`, which are empty at first.
 //!
 //! Programs start in `/`, and many write to relative paths. Therefore they may create files there
-//! too, which become part of the result like those in `/out`.
+//! too, which become part of the result like those in `/out`. If the task has a working folder, the
+//! job's files are there from the start.
 //!
 //! One map holds all nodes by inode number, so deep nesting never causes deep recursion. Everything
 //! counts towards the task's memory limit, and is counted before it is allocated.
@@ -11,11 +12,14 @@
 
 mod chunks;
 mod collect;
+mod folder;
 mod inputs;
 mod node;
 mod rename;
 mod resolve;
 
+pub(super) use chunks::Chunks;
+pub(crate) use folder::Flaw;
 pub(super) use inputs::Inputs;
 pub use inputs::input_bytes;
 pub(super) use node::{Content, Directory, Ino, Kind, Node};
@@ -47,6 +51,10 @@ pub(super) struct Nodes {
     next: Ino,
     /// The number of nodes when the program started.
     given: usize,
+    /// Whether `/` is a working folder.
+    has_folder: bool,
+    /// The job's files in that folder, by the paths that they had at the start.
+    placed: BTreeMap<String, Ino>,
 }
 
 impl Nodes {
@@ -56,6 +64,8 @@ impl Nodes {
             nodes: BTreeMap::new(),
             next: ROOT,
             given: 0,
+            has_folder: false,
+            placed: BTreeMap::new(),
         };
         nodes.insert(Directory::new(ROOT, true), 0);
         // The program starts with a descriptor for it.
@@ -114,7 +124,7 @@ impl Nodes {
     ) -> Result<Ino, Errno> {
         let path_len = self.check_new(directory, name)?;
         let charged = NODE_BYTES + name.len() as u64;
-        if self.nodes.len() - self.given >= NODES_MAX || !memory.take(charged) {
+        if self.nodes.len().saturating_sub(self.given) >= NODES_MAX || !memory.take(charged) {
             return Err(Errno::Nospc);
         }
         let ino = self.insert(kind(directory, path_len), charged);

@@ -10,6 +10,7 @@ mod files_limits;
 mod files_model;
 mod files_script;
 mod floats;
+mod folder;
 mod generated;
 mod guests;
 #[path = "../preview1/kernels.rs"]

@@ -34,6 +34,7 @@ pub fn task() -> Task {
         stdin: Vec::new().into(),
         files: Arc::default(),
         input_name: String::new(),
+        folder: None,
         tap: None,
         limits: TaskLimits {
             fuel: Fuel(10_000_000_000),

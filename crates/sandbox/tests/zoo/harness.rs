@@ -240,6 +240,7 @@ fn task(program: BlobId, limits: TaskLimits) -> Task {
         stdin: INPUT.to_vec().into(),
         files: Arc::default(),
         input_name: String::new(),
+        folder: None,
         tap: None,
         limits,
         epoch: UnixTime(1_700_000_000_000),

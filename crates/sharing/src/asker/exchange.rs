@@ -258,6 +258,7 @@ fn is_about(claim: &Claim, model: &Identity, question: &Question) -> bool {
         (Some(ran), Some(list)) => {
             ran.job.check().is_ok()
                 && !ran.job.is_native()
+                && ran.job.folder.is_none()
                 && ran.job.files == types::Output::of(list.as_bytes())
                 && ran.job.input_name.is_empty()
                 && ran.job.args == question.args(model.kind)

@@ -409,6 +409,7 @@ fn spec_of(job: SubmitJob) -> JobSpec {
         files: Output::of(files.to_text().as_bytes()),
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks: 1,
         first_index: 0,
         check: None,

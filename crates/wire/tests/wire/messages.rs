@@ -46,6 +46,7 @@ fn job() -> JobSpec {
         files: Output::of(b""),
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks: 300,
         first_index: 0,
         check: None,

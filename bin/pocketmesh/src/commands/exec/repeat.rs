@@ -3,7 +3,7 @@
 use crate::cli::Exec;
 use crate::context::Context;
 use crate::job::program::Program;
-use crate::job::script::Script;
+use crate::job::script::{Packages, Script};
 use crate::outcome::Error;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
@@ -22,7 +22,7 @@ pub async fn fetch(
 ) -> Result<(RepeatedTask, Option<Outcome>), Error> {
     let program = args.program.as_ref();
     let mut program = program
-        .map(|path| Program::read_or_script(path, "the program", &[]))
+        .map(|path| Program::read_or_script(path, "the program", &[], Packages::Installed))
         .transpose()?;
     let script = program.as_mut().and_then(|program| program.script.take());
     let (mut repeated, outcome) = download(context, job, number, program).await?;

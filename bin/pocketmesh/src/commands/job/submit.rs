@@ -12,6 +12,7 @@ use crate::job::inputs::InputArgs;
 use crate::job::job_files::{self, Step};
 use crate::job::program::Program;
 use crate::job::result_folder::ResultFolder;
+use crate::job::script::Packages;
 use crate::job::sources::Source;
 use crate::outcome::{Error, Exit, Outcome};
 use earlier::EarlierSteps;
@@ -53,7 +54,12 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
         .canonicalize()
         .unwrap_or_else(|_| args.file.clone());
     enter_folder_of(context, &args.file, &mut steps)?;
-    let files = check(context, &steps)?;
+    let packages = if is_handed_over {
+        Packages::Given
+    } else {
+        Packages::Installed
+    };
+    let files = check(context, &steps, packages)?;
     if args.submitting.dry_run {
         let steps = quantity::count(steps.len() as u64, "step");
         context.note(format!("{steps} checked; nothing was submitted"));
@@ -197,11 +203,15 @@ fn enter_folder_of(context: &Context, file: &Path, steps: &mut [Step]) -> Result
 
 /// Finds the mistakes in later steps before earlier ones have cost anything. Returns the files that
 /// the steps read, without the results of earlier ones.
-fn check(context: &Context, steps: &[Step]) -> Result<BTreeSet<PathBuf>, Error> {
+fn check(
+    context: &Context,
+    steps: &[Step],
+    packages: Packages,
+) -> Result<BTreeSet<PathBuf>, Error> {
     let mut files = BTreeSet::new();
     let mut outputs = BTreeSet::new();
     for (number, step) in (1..).zip(steps) {
-        files.extend(check_inputs(step, &outputs)?);
+        files.extend(check_inputs(step, &outputs, packages)?);
         let place = step.places.of("output");
         let Some(output) = &step.run.output else {
             if number < steps.len() {
@@ -226,6 +236,7 @@ fn check(context: &Context, steps: &[Step]) -> Result<BTreeSet<PathBuf>, Error> 
 fn check_inputs(
     Step { run, places }: &Step,
     outputs: &BTreeSet<PathBuf>,
+    packages: Packages,
 ) -> Result<Vec<PathBuf>, Error> {
     let mut files = Vec::new();
     if let Some(check) = &run.trust.check {
@@ -250,12 +261,15 @@ fn check_inputs(
         (&run.reduce, "the reduce program", "reduce"),
     ] {
         if let Some(path) = path {
-            let program = Program::read_or_script(path, what, &present)
+            let program = Program::read_or_script(path, what, &present, packages)
                 .map_err(|error| error.at(places.of(key)))?;
             files.extend(program.files(path));
         }
     }
-    if present.len() == run.input.len() {
+    // An earlier step may write or return what a later one sends.
+    let flags = &run.command;
+    let sends = !flags.native && (flags.rows.is_some() || !flags.send.is_empty());
+    if present.len() == run.input.len() && (outputs.is_empty() || !sends) {
         Plan::check(run).map_err(|error| error.at(places.step()))?;
     }
     Ok(files)

@@ -1,6 +1,7 @@
 //! What `run --native` adds to a job: its Python, its needs, its paths, its lenders, and the file of its
 //! command.
 
+use super::paths::{current_folder, text_of};
 use crate::cli::{Need, Run, Task};
 use crate::context::Context;
 use crate::job::input_files::{InputFiles, Placement};
@@ -24,7 +25,10 @@ const REQUIREMENTS: Limit = Limit {
 /// be sent, with their places.
 pub fn of(args: &Run, large: Vec<(PathBuf, String)>) -> Result<Option<Box<Native>>, Error> {
     let flags = &args.command;
-    if flags.native && args.reduce.is_none() {
+    if !flags.native {
+        return Ok(None);
+    }
+    if args.reduce.is_none() {
         refuse_limits(&args.task)?;
     }
     let mut native = Native {
@@ -49,7 +53,7 @@ pub fn of(args: &Run, large: Vec<(PathBuf, String)>) -> Result<Option<Box<Native
         python.check().map_err(Error::usage)?;
         native.python = Some(python);
     }
-    Ok(flags.native.then(|| Box::new(native)))
+    Ok(Some(Box::new(native)))
 }
 
 /// Fails if a limit of the sandbox is given.
@@ -85,16 +89,6 @@ fn sent(named: &[PathBuf], large: Vec<(PathBuf, String)>) -> Result<Vec<Sent>, E
         ..Sent::default()
     }));
     Ok(sent)
-}
-
-fn current_folder() -> Result<PathBuf, Error> {
-    let unreadable = |error| Error::unreadable("the current folder", Path::new("."), &error);
-    std::env::current_dir().map_err(unreadable)
-}
-
-fn text_of(path: &Path) -> Result<String, Error> {
-    let refusal = || Error::usage(format!("{} is not UTF-8: rename it", path.display()));
-    path.to_str().map(Into::into).ok_or_else(refusal)
 }
 
 pub fn needs(items: &[Need]) -> Result<NativeNeeds, Error> {

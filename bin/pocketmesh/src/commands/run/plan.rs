@@ -1,14 +1,15 @@
 //! Turns the arguments of `run` into a job. Everything that needs no daemon is checked here.
 
 use super::native;
-use super::rows::{self, Rows};
+use super::paths::Paths;
+use super::rows::Rows;
 use crate::cli::{Layout, Run, Task, TrustedWorkers};
 use crate::format::terminal::one_line;
 use crate::job::input_files::InputFiles;
 use crate::job::inputs::{InputArgs, Inputs};
 use crate::job::origins;
 use crate::job::program::Program;
-use crate::job::script::Script;
+use crate::job::script::{Packages, Script};
 use crate::job::sources::{self, Source, checks};
 use crate::outcome::Error;
 use crate::ui::activity::{Activity, Preparing};
@@ -21,11 +22,13 @@ use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
-use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
+use pocketmesh_types::{
+    BlobId, Credits, Native, PerGib, Policy, Price, WorkingFolder, placeholder,
+};
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
@@ -37,6 +40,7 @@ pub struct Plan {
     /// `None` if the job is native.
     program: Option<Program>,
     native: Option<Box<Native>>,
+    folder: Option<Box<WorkingFolder>>,
     retries: Option<u16>,
     exclude: Vec<String>,
     program_path: Option<PathBuf>,
@@ -86,16 +90,8 @@ impl Plan {
         let mut input_args = input_args(args)?;
         let large = args.command.native.then(|| input_args.take_large());
         let native = native::of(args, large.unwrap_or_default())?;
-        let program = args
-            .program
-            .as_ref()
-            .map(|path| Program::read_or_script(path, "the program", &args.input))
-            .transpose()?;
-        let reduce = args
-            .reduce
-            .as_ref()
-            .map(|path| Program::read_or_script(path, "the reduce program", &args.input))
-            .transpose()?;
+        let program = args.read_program(args.program.as_deref(), "the program")?;
+        let reduce = args.read_program(args.reduce.as_deref(), "the reduce program")?;
         let check = args
             .trust
             .check
@@ -105,14 +101,14 @@ impl Plan {
         let limits = args.task.limits();
         let memory = limits.resolve_for(args.command.native).memory;
         let mut inputs = input_args.find(&args.args, memory)?;
-        let mut rows = None;
         if let Some(native) = &native {
             native::add_command(args, native, &mut inputs.files)?;
-            rows = rows::check(args, native)?;
         }
-        for script in scripts(program.as_ref(), reduce.as_ref()) {
-            inputs.files.add(&script.files)?;
-        }
+        let rows = args.add_paths(&mut inputs, memory)?;
+        let left_out = Script::add_all(
+            scripts(program.as_ref(), reduce.as_ref()),
+            &mut inputs.files,
+        )?;
         args.refuse_data_folders(&inputs)?;
         let Inputs {
             streams,
@@ -131,6 +127,7 @@ impl Plan {
         };
         Ok(Self {
             name: args.name.clone(),
+            folder: args.folder(program.as_ref(), left_out),
             program,
             native,
             retries: args.command.retries,
@@ -259,8 +256,12 @@ impl Plan {
         // A script is one of the files.
         let module = self.program.as_ref().filter(|it| it.script.is_none());
         let module = self.program_path.as_deref().zip(module.map(|it| it.id));
+        let mut origins = origins::of(module, &self.files, &files);
+        if self.folder.is_some() {
+            origins.extend(origins::of_current_folder());
+        }
         Ok(RunJob {
-            origins: origins::of(module, &self.files, &files),
+            origins,
             job: self.job(input, files),
             source: attached,
             only_if_compiled: fits,
@@ -295,6 +296,7 @@ impl Plan {
             name: name.map_or_else(|| native::name(&self.args), Clone::clone),
             program: program.map(|program| program.id).unwrap_or_default(),
             native: self.native.clone(),
+            folder: self.folder.clone(),
             retries: self.retries,
             exclude: self.exclude.clone(),
             args,
@@ -433,6 +435,52 @@ impl Run {
         }
     }
 
+    fn read_program(&self, path: Option<&Path>, what: &str) -> Result<Option<Program>, Error> {
+        // A detached step may run on another person's device.
+        let packages = match self.ticket {
+            Some(_) => Packages::Given,
+            None => Packages::Installed,
+        };
+        path.map(|path| Program::read_or_script(path, what, &self.input, packages))
+            .transpose()
+    }
+
+    /// Checks the paths of all tasks, and adds what a sandboxed job sends to its `inputs`. Returns
+    /// the job's table.
+    fn add_paths(&self, inputs: &mut Inputs, memory: u64) -> Result<Option<Rows>, Error> {
+        let mut paths = Paths::of(self)?;
+        let table = self.command.rows.as_ref();
+        let rows = table.map(|table| Rows::read(table, self, &mut paths));
+        if rows.is_none() {
+            let split = self.split.unwrap_or(Split::File);
+            paths.add_tasks(self.range.clone(), &inputs.streams, split)?;
+        }
+        let rows = rows.transpose()?;
+        paths.send_with(&mut inputs.files)?;
+        inputs.files.check_input_name(&inputs.name)?;
+        inputs.files.check_memory(memory)?;
+        Ok(rows)
+    }
+
+    /// The working folder of a sandboxed job.
+    fn folder(
+        &self,
+        program: Option<&Program>,
+        left_out: Vec<String>,
+    ) -> Option<Box<WorkingFolder>> {
+        let flags = &self.command;
+        let is_asked_for =
+            flags.rows.is_some() || !(flags.send.is_empty() && flags.returns.is_empty());
+        (program?.may_search() || is_asked_for).then(|| {
+            Box::new(WorkingFolder {
+                rows: flags.rows.is_some(),
+                returns: flags.returns.clone(),
+                left_out,
+                first_epoch: None,
+            })
+        })
+    }
+
     /// A detached step is exempt: its own copy of the files is in a data folder.
     fn refuse_data_folders(&self, inputs: &Inputs) -> Result<(), Error> {
         match self.ticket {
@@ -446,7 +494,15 @@ impl Run {
         let Layout {
             tag, named_outputs, ..
         } = self.layout;
-        let has_names = self.args.iter().any(|arg| placeholder::has_names(arg));
+        let mut texts = self.args.iter().chain(&self.command.returns);
+        let has_names = texts.any(|text| placeholder::has_names(text));
+        let has_stem =
+            |arg: &String| placeholder::escape_stem(arg) != *arg && placeholder::has_names(arg);
+        if streams.is_empty() && self.args.iter().any(has_stem) {
+            return Err(Error::usage(
+                "`{input.stem}` needs the name of an input: name the tasks' files with -i SRC",
+            ));
+        }
         if has_names && split.joins_files() {
             return Err(Error::usage(api::Refusal::SeveralNames));
         }

@@ -1,15 +1,16 @@
-//! The table of `--rows`: one native task for each of its rows. specs/guides/pipelines.md.
+//! The table of `--rows`: one task for each of its rows. specs/guides/pipelines.md.
 
+use super::paths::Paths;
 use crate::cli::Run;
-use crate::job::{failed::ROWS_OF, result_folder::returned};
+use crate::job::failed::ROWS_OF;
 use crate::outcome::Error;
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{Chunk, Client, Input, Source, Split};
 use pocketmesh_inputs::table::{self, Reader, StringRecord};
 use pocketmesh_types::limits::NATIVE_ROWS_BYTES_MAX;
-use pocketmesh_types::placeholder::{self, Row, fill_columns};
-use pocketmesh_types::{Native, text::excerpt};
+use pocketmesh_types::placeholder::{self, Row, fill_columns, with_index};
+use pocketmesh_types::text::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Cursor, Write};
@@ -40,16 +41,9 @@ struct Used<'a> {
     is_quoted: Option<bool>,
 }
 
-/// Reads and checks the table of a native job, if it has one, and where its tasks return files.
-pub fn check(args: &Run, native: &Native) -> Result<Option<Rows>, Error> {
-    match &args.command.rows {
-        Some(path) => Rows::read(path, args, native).map(Some),
-        None => check_returns(native, &Row::new()).map(|()| None),
-    }
-}
-
 impl Rows {
-    fn read(path: &Path, args: &Run, native: &Native) -> Result<Self, Error> {
+    /// Reads and checks the table, and adds each of its tasks to `paths`.
+    pub fn read(path: &Path, args: &Run, paths: &mut Paths) -> Result<Self, Error> {
         let file = path.display().to_string();
         let refusal = |error| match error {
             table::Error::Io(error) => Error::unreadable("the table", path, &error),
@@ -57,12 +51,16 @@ impl Rows {
         };
         let opened = File::open(path).map_err(table::Error::Io);
         let mut table = opened.and_then(Reader::new).map_err(refusal)?;
-        let columns = columns_of(table.header(), args, native).map_err(|error| error.at(&file))?;
-        let used = used_columns(&columns, args, native).map_err(|error| error.at(&file))?;
+        let columns = columns_of(table.header(), args, paths).map_err(|error| error.at(&file))?;
+        let used = used_columns(&columns, args, paths).map_err(|error| error.at(&file))?;
         // Only the pages that are written take memory.
         let mut lines = Cursor::new(vec![0; NATIVE_ROWS_BYTES_MAX as usize].into_boxed_slice());
+        let mut index = 0;
         while let Some((line, cells)) = table.next_row().map_err(refusal)? {
-            check_row(cells, &used, native).map_err(|error| error.at(&format!("{file}:{line}")))?;
+            row_of(cells, &used)
+                .and_then(|row| paths.add_task(&with_index(row, index)))
+                .map_err(|error| error.at(&format!("{file}:{line}")))?;
+            index += 1;
             let named = columns
                 .iter()
                 .zip(cells)
@@ -105,7 +103,7 @@ impl Rows {
 }
 
 /// The names of the columns, as the job writes them. Fails if it names another one.
-fn columns_of(header: &StringRecord, args: &Run, native: &Native) -> Result<Vec<String>, Error> {
+fn columns_of(header: &StringRecord, args: &Run, paths: &Paths) -> Result<Vec<String>, Error> {
     let mut names = BTreeSet::new();
     for name in header.iter().map(str::trim).filter(|name| !name.is_empty()) {
         if !names.insert(name) {
@@ -116,7 +114,7 @@ fn columns_of(header: &StringRecord, args: &Run, native: &Native) -> Result<Vec<
         }
     }
     let mut columns = Vec::from_iter(header.iter().map(|name| name.trim().to_owned()));
-    let texts = paths_of(native).chain(texts_of(args));
+    let texts = paths.all().chain(texts_of(args));
     let words = BTreeSet::from_iter(texts.flat_map(|text| words_in(text)));
     for word in words.iter().filter(|word| !names.contains(word.as_str())) {
         // The job may write a name in another case, unless it writes both.
@@ -139,9 +137,9 @@ fn columns_of(header: &StringRecord, args: &Run, native: &Native) -> Result<Vec<
 fn used_columns<'a>(
     columns: &'a [String],
     args: &Run,
-    native: &Native,
+    paths: &Paths,
 ) -> Result<Vec<Used<'a>>, Error> {
-    let texts = paths_of(native).chain(texts_of(args));
+    let texts = paths.all().chain(texts_of(args));
     let in_braces = texts.flat_map(|text| text.split('{').filter_map(|rest| rest.split_once('}')));
     let in_braces = BTreeSet::from_iter(in_braces.map(|(word, _)| word));
     let mut used = Vec::new();
@@ -165,7 +163,7 @@ fn used_columns<'a>(
         used.push(Used {
             name,
             place,
-            is_in_path: paths_of(native).any(|path| marked(path).contains('\0'))
+            is_in_path: paths.all().any(|path| marked(path).contains('\0'))
                 || texts_of(args).map(marked).any(is_beside_slash),
             is_quoted: script.filter(|script| script.contains('\0')).map(|script| {
                 let mut marks = script.match_indices('\0');
@@ -176,14 +174,15 @@ fn used_columns<'a>(
     Ok(used)
 }
 
-fn check_row(cells: &StringRecord, used: &[Used<'_>], native: &Native) -> Result<(), Error> {
+/// The cells that the job uses.
+fn row_of(cells: &StringRecord, used: &[Used<'_>]) -> Result<Row, Error> {
     let mut row = Row::new();
     for column in used {
         let cell = &cells[column.place];
         column.check(cell)?;
         row.insert(column.name.into(), cell.into());
     }
-    check_returns(native, &row)
+    Ok(row)
 }
 
 impl Used<'_> {
@@ -214,19 +213,6 @@ impl Used<'_> {
     }
 }
 
-/// Fails if the task with this row would return a path that cannot be written.
-fn check_returns(native: &Native, row: &Row) -> Result<(), Error> {
-    for path in native.returns_of(row).map_err(Error::usage)? {
-        returned::check_place(native.working_folder.as_ref(), &path)?;
-    }
-    Ok(())
-}
-
-fn paths_of(native: &Native) -> impl Iterator<Item = &String> {
-    let sent = native.sent.iter().filter(|sent| sent.alias.is_none());
-    sent.flat_map(|sent| &sent.paths).chain(&native.returns)
-}
-
 /// The arguments, and the values of the variables.
 fn texts_of(args: &Run) -> impl Iterator<Item = &String> {
     let values = args.task.env.iter().map(|(_, value)| value);
@@ -238,8 +224,10 @@ fn words_in(text: &str) -> Vec<String> {
     let text = placeholder::fill(text, |_| "").replace("${", "");
     let words = text.split('{').skip(1).filter_map(|it| it.split_once('}'));
     let is_letter = |next: char| next.is_alphanumeric() || "_-".contains(next);
-    let is_name =
-        |word: &&str| word.starts_with(char::is_alphabetic) && word.chars().all(is_letter);
+    let is_name = |word: &&str| {
+        word.starts_with(char::is_alphabetic)
+            && word.trim_start_matches("input.").chars().all(is_letter)
+    };
     words
         .map(|(word, _)| word)
         .filter(is_name)

@@ -12,8 +12,10 @@ pub struct Wanted {
     /// Without a folder, the standard output is printed.
     pub folder: Option<ResultFolder>,
     pub layout: Layout,
-    /// Whether the paths that a native job returns go below its working folder.
+    /// Whether the paths that a job returns go below its working folder.
     pub go_home: bool,
+    /// Whether the command runs in a copy of the job's folder, perhaps on another person's device.
+    pub is_detached_step: bool,
 }
 
 impl Wanted {
@@ -25,6 +27,7 @@ impl Wanted {
             folder: dir.map(ResultFolder::begin).transpose()?,
             layout,
             go_home: true,
+            is_detached_step: false,
         })
     }
 }

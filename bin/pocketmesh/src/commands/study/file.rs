@@ -3,7 +3,10 @@
 use crate::{
     context::Context,
     format::terminal::one_line,
-    job::{input_files::InputFiles, script::Script},
+    job::{
+        input_files::InputFiles,
+        script::{Packages, Script},
+    },
     outcome::Error,
     system::{fresh_folder::parent, wait, whole_file},
 };
@@ -84,7 +87,7 @@ fn executable(path: &Path, args: &[String]) -> Result<Executable, Error> {
     let mut files = Files::new();
     let is_python = Script::is_at(path);
     let module = if is_python {
-        let script = Script::read(path, &InputFiles::default())?;
+        let script = Script::read(path, &InputFiles::default(), Packages::Given)?;
         script.invoke(&mut args, &mut env);
         for file in &script.files {
             files.insert(file.place.clone(), read(&file.path)?);

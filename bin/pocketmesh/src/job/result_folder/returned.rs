@@ -1,7 +1,7 @@
 //! Writes the paths of `--return` below a job's working folder, and the files that tasks have added
 //! to a sent one. specs/protocol/sent.md §4.
 
-use super::task_files;
+use super::{misses::Misses, task_files};
 use crate::outcome::Error;
 use crate::system::fresh_folder::FreshFolder;
 use crate::{format::terminal::one_line, job::attempts, output};
@@ -107,11 +107,13 @@ fn reserve(folder: &Path, path: &str, named: &BTreeSet<PathBuf>) -> io::Result<(
 }
 
 /// Writes what the tasks that have succeeded return. Nothing is replaced before all has arrived.
+/// A task without an attempt counts as begun `since` then.
 pub async fn write(
     client: &Client,
-    id: &str,
-    which: ResultScope,
+    (id, which): (&str, ResultScope),
     folder: &Path,
+    since: UnixTime,
+    misses: &Misses,
 ) -> Result<Returned, Error> {
     let fresh = FreshFolder::begin_among(folder)?;
     let mut returned = Returned::default();
@@ -121,11 +123,14 @@ pub async fn write(
     let mut added = BTreeSet::new();
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
+        if misses.has(list.index) {
+            continue;
+        }
         let roots = std::mem::take(&mut list.returned);
         let above = roots.iter().flat_map(|root| Path::new(root).ancestors());
         named.extend(above.map(|path| folder.join(path)));
-        // A result that a rerun has taken over has no attempt.
-        let began = began.get(&list.index).copied().unwrap_or_default();
+        // A sandboxed task has no attempt, nor has a result that a rerun has taken over.
+        let began = began.get(&list.index).copied().unwrap_or(since);
         let new = list.files.iter().filter(|file| file.is_added);
         let new = BTreeSet::from_iter(new.map(|file| file.path.clone()));
         for (path, entry) in task_files::entries(list) {

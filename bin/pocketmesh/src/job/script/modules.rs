@@ -86,8 +86,19 @@ impl Search<'_> {
             let path = module.path.display();
             Error::usage(format!("Python cannot read {path}: save it as UTF-8"))
         })?;
+        // An installed package often has extras, as tqdm has for pandas. A script that uses one
+        // imports that library itself.
+        let mut folders = module.path.iter().filter_map(|name| name.to_str());
+        let is_installed = folders.any(|name| matches!(name, "site-packages" | "dist-packages"));
+        let needs_before = self.found.needs.len();
         for import in imports::of(&text) {
             self.follow(&module, &import)?;
+        }
+        if is_installed {
+            let needs = &mut self.found.needs;
+            needs
+                .extract_if(needs_before.., |need| !need.is_certain)
+                .for_each(drop);
         }
         self.found.files.push(InputFile {
             place: module.place,

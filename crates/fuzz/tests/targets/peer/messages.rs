@@ -90,6 +90,7 @@ fn job_of(nonce: u8, policy: Policy) -> JobSpec {
         },
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks: 60,
         first_index: 0,
         check: None,

@@ -55,6 +55,7 @@ fn job(store: &Store, text: &[u8], profile: ProfileId) -> (JobSpec, TaskInput) {
         files: Output::of(b""),
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks: 3,
         first_index: 0,
         check: None,

@@ -96,6 +96,7 @@ impl Requester {
             files,
             inputs: Output::default(),
             input_name: String::new(),
+            folder: None,
             tasks: 8,
             first_index: 0,
             check: None,

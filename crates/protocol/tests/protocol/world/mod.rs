@@ -67,6 +67,7 @@ pub fn job(name: &str, tasks: TaskIndex, replicas: u8) -> JobSpec {
         files: Output::of(b""),
         inputs: Output::default(),
         input_name: String::new(),
+        folder: None,
         tasks,
         first_index: 0,
         check: None,

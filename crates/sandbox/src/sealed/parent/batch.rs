@@ -242,6 +242,7 @@ mod tests {
             stdin: Stdin::default(),
             files: Arc::default(),
             input_name: String::new(),
+            folder: None,
             tap: None,
             limits: Default::default(),
             epoch: Default::default(),

@@ -4,7 +4,7 @@ use super::node::{Content, Directory, Ino};
 use super::{IN, NODE_BYTES, Nodes};
 use crate::contents::Contents;
 use crate::shared_bytes::SharedBytes;
-use pocketmesh_types::tree::Tree;
+use pocketmesh_types::{TaskFolder, tree::Tree};
 use std::sync::Arc;
 
 /// The files under `/in`. Their contents are shared, not copied.
@@ -14,6 +14,7 @@ pub(in crate::wasi) struct Inputs {
     contents: Contents,
     /// Name and content of the task's input, if it has a name.
     named: Option<(String, SharedBytes)>,
+    pub(in crate::wasi) folder: Option<TaskFolder>,
 }
 
 impl Inputs {
@@ -24,12 +25,14 @@ impl Inputs {
         contents: &Contents,
         name: &str,
         stdin: &SharedBytes,
+        folder: Option<TaskFolder>,
     ) -> Option<Self> {
         let named = (!name.is_empty()).then(|| (name.to_owned(), stdin.clone()));
         let inputs = Self {
             tree: Arc::clone(tree),
             contents: contents.clone(),
             named,
+            folder,
         };
         contents.fits(tree).then_some(inputs)
     }
@@ -43,7 +46,7 @@ impl Inputs {
         input_bytes(&self.tree, name, len)
     }
 
-    /// Creates the files under `/in`, in the order of the tree.
+    /// Creates the files under `/in`, in the order of the tree, and then the working folder.
     pub(super) fn build(&self, nodes: &mut Nodes) {
         // The directories that contain the previous file.
         let mut open: Vec<Ino> = Vec::new();
@@ -76,6 +79,10 @@ impl Inputs {
         }
         if let Some((name, bytes)) = &self.named {
             add(nodes, IN, name, Content::Stdin(bytes.clone()));
+        }
+        if let Some(folder) = &self.folder {
+            let paths = self.tree.files().iter().map(|file| file.path.as_str());
+            nodes.lay_out(folder, paths.zip(self.contents.files(&self.tree)));
         }
     }
 

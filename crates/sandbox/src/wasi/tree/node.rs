@@ -32,6 +32,8 @@ pub(in crate::wasi) enum Kind {
 pub(in crate::wasi) enum Content {
     /// A file of the task's tree. All running tasks of the job share it.
     Input(SharedBytes),
+    /// The same in the working folder. It becomes a written file when the program first changes it.
+    Placed(SharedBytes),
     /// The task's input, which standard input shares.
     Stdin(SharedBytes),
     /// A file that the program writes.
@@ -96,7 +98,7 @@ impl From<Content> for Kind {
 impl Content {
     pub(in crate::wasi) fn len(&self) -> u64 {
         match self {
-            Self::Input(bytes) => bytes.len() as u64,
+            Self::Input(bytes) | Self::Placed(bytes) => bytes.len() as u64,
             Self::Stdin(bytes) => bytes.len() as u64,
             Self::Written(chunks) => chunks.len(),
         }
@@ -114,7 +116,9 @@ impl Content {
         let len = part.len();
         match self {
             _ if len == 0 => {}
-            Self::Input(bytes) => mappings.put(memory, part.start, &bytes.slice(at as usize, len)),
+            Self::Input(bytes) | Self::Placed(bytes) => {
+                mappings.put(memory, part.start, &bytes.slice(at as usize, len))
+            }
             Self::Stdin(bytes) => memory[part].copy_from_slice(&bytes[at as usize..][..len]),
             Self::Written(chunks) => chunks.read(at, &mut memory[part]),
         }
@@ -122,7 +126,7 @@ impl Content {
 
     /// Whether the program may change the content.
     pub(in crate::wasi) fn may_write(&self) -> bool {
-        matches!(self, Self::Written(_))
+        matches!(self, Self::Written(_) | Self::Placed(_))
     }
 }
 

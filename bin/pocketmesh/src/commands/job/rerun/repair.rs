@@ -6,7 +6,7 @@ use crate::job::input_files::{InputFile, InputFiles};
 use crate::job::inputs::{InputArgs, Inputs};
 use crate::job::origins;
 use crate::job::program::Program;
-use crate::job::script::Script;
+use crate::job::script::{Packages, Script};
 use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};
@@ -162,7 +162,11 @@ impl Repair {
         let mut given = InputFiles::default();
         given.add(&Vec::from_iter(kept))?;
         given.add(self.inputs.files.files())?;
-        Ok(self.script.insert(Script::read(script, &given)?).files[1..].to_vec())
+        Ok(self
+            .script
+            .insert(Script::read(script, &given, Packages::Installed)?)
+            .files[1..]
+            .to_vec())
     }
 
     fn has(&self, place: &str) -> bool {
@@ -185,7 +189,9 @@ fn find<'a>(origins: &'a [Origin], place: &str) -> Option<&'a Origin> {
 }
 
 fn files_of(origins: &[Origin]) -> impl Iterator<Item = InputFile> {
-    let files = origins.iter().filter(|origin| !origin.place.is_empty());
+    let files = origins
+        .iter()
+        .filter(|origin| !matches!(&*origin.place, "" | Origin::WORKING_FOLDER));
     files.map(|origin| InputFile {
         place: origin.place.clone(),
         path: origin.path.clone().into(),

@@ -9,12 +9,14 @@ use crate::job::custody::{self, Ticket};
 use crate::job::inputs::InputArgs;
 use crate::job::job_files::Step;
 use crate::job::result_folder::REPORT;
+use crate::job::result_folder::misses::copy;
 use crate::job::sources::Source;
 use crate::job::staged::SCHEME;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, ui::activity::Activity};
-use pocketmesh_api::InputFile;
+use futures::{StreamExt, stream};
 use pocketmesh_api::custody::{Privacy, SUBMIT_STEPS, Steps, SubmitSteps};
+use pocketmesh_api::{InputFile, blob::PUT_BLOB};
 use pocketmesh_text::Limit;
 use pocketmesh_types::{JobId, PeerId, limits::SHARED_FILE_BYTES_MAX, text::quoted, tree};
 use serde_json::json;
@@ -33,6 +35,12 @@ pub fn require_portable(steps: &[Step]) -> Result<(), Error> {
     for Step { run, places } in steps {
         if run.command.native {
             let message = "a native step cannot run detached: leave out --detach";
+            return Err(Error::usage(message).at(places.step()));
+        }
+        let flags = &run.command;
+        if flags.rows.is_some() || !(flags.send.is_empty() && flags.returns.is_empty()) {
+            let message = "a step with `rows`, `send` or `return` needs your own folder: leave out \
+                           --detach";
             return Err(Error::usage(message).at(places.step()));
         }
         if let Some((place, path)) = places.paths().find(|(_, path)| !stays_inside(path)) {
@@ -113,6 +121,8 @@ pub async fn hand_over(
     };
     let (ticket, number) = Ticket::of(context, &custodian, &request)?;
     request.ticket = number;
+    // After the ticket, so that a new file beside the job file makes no second job.
+    request.files.push(upload_names(&there).await?);
     let id = there.client().call(SUBMIT_STEPS, &request).await?;
     custody::note_steps(context, &custodian, id)?;
     if context.json && !flags.id_only {
@@ -169,6 +179,17 @@ async fn upload(there: &Context, paths: BTreeSet<PathBuf>) -> Result<Vec<InputFi
         });
     }
     Ok(files)
+}
+
+/// Lets the steps notice if a task looks for a file that has stayed here.
+async fn upload_names(there: &Context) -> Result<InputFile, Error> {
+    let chunks = stream::iter([Ok(copy::names_here()?.into())]).boxed();
+    let blob = there.client().call(PUT_BLOB, chunks).await?;
+    Ok(InputFile {
+        path: copy::NAMES.into(),
+        blob: blob.id,
+        len: blob.len,
+    })
 }
 
 /// The path of a file in the copy of the current folder.

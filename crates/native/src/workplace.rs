@@ -19,7 +19,7 @@ use crate::{
 use pocketmesh_io::is_shortage;
 use pocketmesh_types::{
     Bytes, Exit, Folder, Fuel, JobId, Outcome, Output, PeerId, TaskInput, limits,
-    placeholder::{Row, fill_columns, with_index},
+    placeholder::{Row, fill_columns, with_index, with_names},
 };
 use std::{
     io::{self, BufReader, Read, Seek},
@@ -177,6 +177,11 @@ impl Site {
             for argument in &mut task.command {
                 *argument = fill_columns(argument, &attempt.row);
             }
+        }
+        if let Some(index) = (task.named_input).filter(|_| task.setup.native.has_indexed_paths()) {
+            let asked = ["{input.path}".into()];
+            let path = self.blobs.name_input(&asked, task.setup.files, index)?;
+            attempt.row = with_names(std::mem::take(&mut attempt.row), &path.concat());
         }
         let returns = task
             .setup

@@ -44,6 +44,21 @@ fn each_row_gets_its_own_files_and_its_cells_stay_text() {
 }
 
 #[test]
+fn the_stem_of_an_input_names_what_its_task_gets_and_returns() {
+    let device = Device::allowed();
+    make(
+        &device,
+        "mkdir in; echo 1 >in/a.x; echo 2 >in/b.x; echo A >a.y; echo B >b.y",
+    );
+    let line = "run --native -i in --send {input.stem}.y --return got/{input.stem} -- sh -c {}";
+    device.ok(line, &["cat - {input.stem}.y >got/{input.stem}"]);
+    assert_eq!(
+        read(&device, "got/a") + &read(&device, "got/b"),
+        "1\nA\n2\nB\n"
+    );
+}
+
+#[test]
 fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
     let device = Device::allowed();
     make(&device, "ln -s nowhere elsewhere");

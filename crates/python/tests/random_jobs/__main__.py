@@ -23,7 +23,7 @@ from threading import Event
 
 from daemons import PATIENCE_S, run
 
-from . import calls, commands, shortages, thresholds
+from . import calls, commands, folders, shortages, thresholds
 from .job import Files, Job, write
 from .mesh import Mesh
 
@@ -39,6 +39,7 @@ WEIGHTS = {
     commands.failing_task: 3,
     commands.script: 2,
     commands.rows: 6,
+    folders.in_folder: 14,
     calls.with_state: 9,
     calls.with_generator: 2,
 }

@@ -31,6 +31,7 @@ fn main() -> io::Result<()> {
             }
             writeln!(out, "{files}")
         }
+        ["work", action, path, result] => fs::write(result, work(action, path, result)?),
         ["clock"] => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             writeln!(out, "{}", now.expect("it is after 1970").as_nanos())
@@ -96,6 +97,41 @@ fn list_tree(path: &Path, name: &str, out: &mut impl Write) -> io::Result<()> {
         list_tree(&path.join(entry), &name, out)?;
     }
     Ok(())
+}
+
+/// Does something with a path of the working folder. Most actions go on if it is absent, as real
+/// programs do. Returns the text for the file `result`.
+fn work(action: &str, path: &str, result: &str) -> io::Result<Vec<u8>> {
+    let mut said = Vec::new();
+    match action {
+        "list" if Path::new(path).exists() => list_tree(Path::new(path), "", &mut said)?,
+        "list" => {}
+        "search" => {
+            let candidates = [format!("{path}.local"), path.into()];
+            let found = candidates.iter().find_map(|path| fs::read(path).ok());
+            said = found.unwrap_or_else(|| b"the defaults".into());
+        }
+        "resolve" => {
+            let (folder, name) = path.rsplit_once('/').expect("a path with a folder");
+            let length = fs::metadata(format!("./{folder}/../{folder}//{name}")).map(|it| it.len());
+            writeln!(said, "{:?}", length.ok())?;
+        }
+        "append" => {
+            let mut log = fs::File::options().create(true).append(true).open(result)?;
+            writeln!(log, "{path}")?;
+            said = fs::read(result)?;
+        }
+        "rename" => {
+            let draft = format!("{result}.part");
+            fs::write(&draft, fs::read(path).unwrap_or_default())?;
+            fs::rename(draft, result)?;
+            said = fs::read(result)?;
+        }
+        "move" if fs::rename(path, result).is_ok() => said = fs::read(result)?,
+        "move" => {}
+        _ => panic!("unknown action: {action}"),
+    }
+    Ok(said)
 }
 
 fn list_archive(mut archive: impl BufRead, out: &mut impl Write) -> io::Result<()> {

@@ -414,6 +414,14 @@ class Logprob(TypedDict):
     token: str
 
 
+class Lookups(TypedDict):
+    is_incomplete: NotRequired[bool]
+    listed: NotRequired[dict[str, list[str]]]
+    opened: NotRequired[list[str]]
+    removed: NotRequired[list[str]]
+    tested: NotRequired[list[str]]
+
+
 class Measure(TypedDict):
     observations: int
     value: int
@@ -1078,6 +1086,13 @@ class Work(TypedDict):
 
 
 WorkerState: TypeAlias = Literal["active", "finished", "gone", "caught"]
+
+
+class WorkingFolder(TypedDict):
+    first_epoch: NotRequired[UnixTime | None]
+    left_out: NotRequired[list[str]]
+    returns: NotRequired[list[str]]
+    rows: NotRequired[bool]
 
 
 class Account(TypedDict):
@@ -1937,6 +1952,7 @@ class TaskFiles(TypedDict):
     folders: NotRequired[list[str]]
     index: int
     links: NotRequired[list[OutputLink]]
+    lookups: NotRequired[Lookups | None]
     returned: NotRequired[list[str]]
 
 
@@ -2461,6 +2477,7 @@ class Report(TypedDict):
     files: int
     finished: UnixTime
     fuel: Fuel
+    has_lookups: NotRequired[bool]
     held: int
     job: JobId
     message: str
@@ -2476,6 +2493,7 @@ class Report(TypedDict):
     requester: PeerId
     results: list[TaskResult]
     retracted: NotRequired[Retracted | None]
+    returns_since: NotRequired[UnixTime | None]
     spending: Spending
     state: JobState
     stdout: Output
@@ -2599,6 +2617,7 @@ class SubmitJob(TypedDict):
     exclude: NotRequired[list[str]]
     files: NotRequired[list[InputFile]]
     fleet_only: NotRequired[bool]
+    folder: NotRequired[WorkingFolder | None]
     input: NotRequired[Input]
     input_name: NotRequired[str]
     limits: NotRequired[Limits]
@@ -2770,6 +2789,7 @@ class JobSpec(TypedDict):
     epoch: UnixTime
     files: Output
     first_index: int
+    folder: NotRequired[WorkingFolder | None]
     input_name: str
     inputs: NotRequired[Output]
     limits: TaskLimits

@@ -11,8 +11,8 @@ pub struct Exec {
     /// The program: a Python script, a WebAssembly command built for wasm32-wasip1, or one that
     /// `pocketmesh programs` lists
     ///
-    /// A script takes along the modules beside it that it imports. It can use the standard library
-    /// and numpy.
+    /// A script takes along the modules beside it that it imports, and the packages of pure Python
+    /// that your `python3` has. It can use the standard library and numpy.
     #[arg(value_name = "PROGRAM", required_unless_present = "job")]
     #[arg(value_parser = path())]
     pub program: Option<PathBuf>,
@@ -30,8 +30,8 @@ pub struct Exec {
     /// SRC is a file for the task's standard input, or `-` for this command's own. Several are
     /// joined.
     ///
-    /// SRC:DST is a file or folder that the task finds as /in/DST. If DST is empty, the file (or
-    /// the folder's contents) goes directly into /in.
+    /// SRC:DST is a file or folder that the task finds as DST in its working folder, and as
+    /// /in/DST. If DST is empty, the file (or the folder's contents) goes directly there.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
     /// Write the files that the task leaves to this folder, which must be empty or new

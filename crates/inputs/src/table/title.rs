@@ -85,12 +85,15 @@ impl Sample {
         }
         let later = self.rows[2..].iter();
         let mut later = Vec::from_iter(later.map(|row| cells::of(&row.text, separator)));
+        // Beside other data, a dash stands for a number. A row of nothing but signs has units.
+        let has_word = cells::of(&second.text, separator).any(|cell| !cells::bare(cell).is_empty());
         let mut numbers = 0;
         for name in cells::of(&second.text, separator) {
             let mut column = Vec::from_iter(later.iter_mut().filter_map(Iterator::next));
             column.retain(|cell| !cells::is_among(cell, MISSING));
             let are_numbers = column.iter().all(|cell| cells::is_only_number(cell));
-            if are_numbers && !cells::is_among(name, MISSING) {
+            let is_missing = cells::is_blank(name) || (has_word && cells::is_among(name, MISSING));
+            if are_numbers && !is_missing {
                 numbers += column.len();
             }
         }

@@ -87,6 +87,7 @@ fn a_second_row_of_names_above_numbers_is_no_data() {
         ("Sales,north\ntown,sum\n", "Graz,2\nLyon,NA\n"),
         ("Sales;2026\nday;note\n", "2026-01-05;fine\n"),
         ("town\tweight\n\tkg\n", "Graz\t-1.5e3\n"),
+        ("town,rate,price\n,-,$\n", "Graz,0.5,2\n"),
     ] {
         for rows in [3, 100] {
             let why = Ambiguity::TwoHeaders {

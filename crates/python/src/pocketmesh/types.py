@@ -2621,6 +2621,7 @@ class SubmitJob(TypedDict):
     input: NotRequired[Input]
     input_name: NotRequired[str]
     limits: NotRequired[Limits]
+    max_failures: NotRequired[int | None]
     max_price: NotRequired[Price | None]
     mesh: NotRequired[bool]
     name: str

@@ -125,6 +125,18 @@ def test_an_exclusion_holds_in_each_spelling_and_for_each_update(site):
     assert get(top + draft).status == 200
 
 
+def test_no_link_copy_or_rollback_shows_an_excluded_file(site):
+    top = site.own(site.owner)
+    update(site, dict.fromkeys(["drafts/plan", "posts/plan", "posts/a", "b", "b.gz", "c.gz"], "x"))
+    for link, target in {"new": "drafts", "peek": "drafts/plan", "all": "posts"}.items():
+        (site.folder / link).symlink_to(target)
+    excluded = [f"--exclude=/{path}" for path in ("drafts/", "posts/plan", "b")]
+    site.owner.cli("site", "publish", site.folder, "--as", site.label, "--yes", *excluded)
+    site.owner.cli("site", "rollback", site.label, code=2)
+    assert {get(top + path).status for path in ("new/plan", "peek", "all/plan", "b.gz")} == {404}
+    assert {get(top + path).status for path in ("all/a", "c.gz")} == {200}
+
+
 def test_redirects_are_followed_or_named(site):
     files = {"new.html": "new", "hidden.txt": "hidden" * 9999, "docs/index.html": "docs"}
     said = update(site, files | {"_redirects": REDIRECTS})

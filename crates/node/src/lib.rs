@@ -70,7 +70,8 @@ pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_sites::{
-    hashed as site_hashed, rules as site_rules, saved_patterns as site_patterns,
+    hashed as site_hashed, hides_more as site_hides_more, rules as site_rules,
+    saved_patterns as site_patterns,
 };
 pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};

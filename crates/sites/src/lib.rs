@@ -51,7 +51,7 @@ pub use edge::{CertificateState, Hosted, PortError, Settings};
 pub use error::{Error, Result};
 pub use head::{Content, Head};
 pub use origin::{Https, Origins, Sandboxed};
-pub use publisher::{Draft, Own, SavedPatterns, saved_patterns, saved_words};
+pub use publisher::{Draft, Own, SavedPatterns, hides_more, saved_patterns, saved_words};
 pub use service::Sites;
 pub use tls::{Certificate, CertificateError, Identity};
 pub use upload::Upload;

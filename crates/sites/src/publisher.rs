@@ -203,6 +203,12 @@ pub fn saved_words(data_folder: &Path) -> io::Result<Option<Words>> {
         .load(WORDS)
 }
 
+/// Whether `new` has an exclusion that `saved` lacks.
+pub fn hides_more(new: &SitePatterns, saved: &SitePatterns) -> bool {
+    let is_new = |pattern: &String| !pattern.starts_with('!') && !saved.exclude.contains(pattern);
+    new.exclude.iter().any(is_new)
+}
+
 /// What a device knows of the patterns of a site.
 #[derive(Default)]
 pub struct SavedPatterns {
@@ -460,6 +466,15 @@ impl Publisher {
             content: Some(prepared.version.content.clone()),
             ..old.clone()
         };
+        let saved = own.patterns.clone().unwrap_or_default();
+        if draft
+            .patterns
+            .as_ref()
+            .is_some_and(|new| hides_more(new, &saved))
+        {
+            // A rollback would publish the excluded files again.
+            own.versions.clear();
+        }
         own.push(prepared);
         if draft.patterns.is_some() {
             own.patterns = draft.patterns;

@@ -62,6 +62,13 @@ impl Filter {
         }
     }
 
+    /// Whether a path, or a folder above it, is excluded.
+    pub fn hides(&self, path: &Path, is_folder: bool) -> bool {
+        let mut folders = path.ancestors().skip(1).filter(|above| !above.is_empty());
+        self.exclude.excludes(path, is_folder)
+            || folders.any(|above| self.exclude.excludes(above, true))
+    }
+
     /// A slip in a pattern would publish what it was meant to hide.
     pub fn check_all_matched(&self, dir: &Path) -> Result<(), Error> {
         let Some((pattern, _)) = self.unmatched.first() else {

@@ -80,6 +80,19 @@ fn is_public(entry: &DirEntry, root: &Path) -> bool {
         && (!entry.path_is_symlink() || entry.path().canonicalize().is_ok_and(leads_to_public))
 }
 
+/// Whether an entry has the bytes of an excluded one: through a link, or as its compressed form.
+fn shows_excluded(entry: &DirEntry, root: &Path, filter: &Filter) -> bool {
+    let is_hidden = |place: &Path| {
+        let real = place.canonicalize().unwrap_or_default();
+        let path = real.strip_prefix(root);
+        path.is_ok_and(|path| filter.hides(path, entry.file_type().is_dir()))
+    };
+    let place = entry.path();
+    let ending = place.extension().and_then(|ending| ending.to_str());
+    let is_compressed = matches!(ending, Some("br" | "gz" | "zst"));
+    is_hidden(place) || (is_compressed && is_hidden(&place.with_extension("")))
+}
+
 /// No pattern lets the keys of a peer out.
 fn is_peers_data(place: &Path) -> bool {
     place
@@ -134,10 +147,9 @@ pub fn read(dir: &Path, saved: &SitePatterns, given: &SitePatterns) -> Result<Fo
         }
         let is_forbidden =
             (about.is_dir() || entry.path_is_symlink()) && is_peers_data(entry.path());
-        if is_forbidden
-            || !(choice == Choice::Included || is_public(&entry, &root))
-            || !(about.is_dir() || about.is_file())
-        {
+        let is_wanted = choice == Choice::Included
+            || (is_public(&entry, &root) && !shows_excluded(&entry, &root, &filter));
+        if is_forbidden || !is_wanted || !(about.is_dir() || about.is_file()) {
             folder.left_out.push(one_line(&path.to_string_lossy()));
             if about.is_dir() {
                 entries.skip_current_dir();

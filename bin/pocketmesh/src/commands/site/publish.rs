@@ -46,8 +46,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
     let patterns = folder.patterns.clone();
     note_patterns(context, &patterns);
     // An excluded file goes offline at once, even if its name has a hash.
-    let is_new = |it: &String| !it.starts_with('!') && !saved.patterns.exclude.contains(it);
-    let hides_more = patterns.exclude.iter().any(is_new);
+    let hides_more = pocketmesh_node::site_hides_more(&patterns, &saved.patterns);
     ensure_index(context, &mut folder, args.spa == Some(true))?;
     doubts::review_rules(&args.dir, &folder)?;
     let before = published(context, &args.label).await;

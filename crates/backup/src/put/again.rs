@@ -72,8 +72,13 @@ fn is_repository(tree: &Tree, folder: &str) -> bool {
 /// References of one moment need the objects of that moment.
 async fn settle(sender: &mut Sender<'_>, repository: &str) -> Result<()> {
     for _ in 0..REPOSITORY_PASSES {
-        if pass(sender, repository).await?.is_empty() && !sender.plan.tree.has_lost_track {
-            return Ok(());
+        if rests(sender, repository, repository).await? {
+            // Files from before its last commit would look as if the owner had undone that.
+            let top = &sender.plan.tree.root.top;
+            match working_tree(repository).filter(|folder| folder.starts_with(top)) {
+                Some(folder) if !rests(sender, repository, folder).await? => {}
+                _ => return Ok(()),
+            }
         }
     }
     let tree = &mut sender.plan.tree;
@@ -82,6 +87,19 @@ async fn settle(sender: &mut Sender<'_>, repository: &str) -> Result<()> {
         tree.items[at].fail(BUSY_REPOSITORY);
     }
     Ok(())
+}
+
+/// Reads a folder that holds a repository again. Returns whether that repository is as it was.
+async fn rests(sender: &mut Sender<'_>, repository: &str, folder: &str) -> Result<bool> {
+    let changed = pass(sender, folder).await?;
+    let has_changed = changed.iter().any(|path| path.starts_with(repository));
+    Ok(!has_changed && !sender.plan.tree.has_lost_track)
+}
+
+/// The folder with the files of a repository, unless that is bare.
+fn working_tree(repository: &str) -> Option<&str> {
+    let folder = repository.strip_suffix(".git/")?;
+    (folder.is_empty() || folder.ends_with('/')).then_some(folder)
 }
 
 /// Makes the items of a folder agree with the disk. Returns the paths that did not.

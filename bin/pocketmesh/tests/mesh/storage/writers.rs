@@ -85,6 +85,38 @@ fn only_a_file_that_keeps_changing_within_is_left_out(scene: &Scene) {
 }
 
 #[test]
+fn a_repository_in_use_comes_with_the_files_of_its_last_commit() {
+    let scene = Scene::new(3);
+    let commit = |number: usize| {
+        scene.write(&format!("code/file-{number}"), b"text");
+        scene.write(&format!("code/.git/objects/{number}"), b"text");
+    };
+    scene.write("code/.git/HEAD", b"ref: refs/main");
+    scene.write("code/.git/refs/main", b"");
+    commit(0);
+    // Whether a run gives up on so busy a repository depends on the speed of the machine.
+    let ran = thread::scope(|scope| {
+        scope.spawn(|| {
+            for number in 1..12 {
+                thread::park_timeout(Duration::from_millis(300));
+                commit(number);
+            }
+        });
+        scene.run(OWNER, "storage backup code")
+    });
+    if !ran.status.success() {
+        assert!(String::from_utf8_lossy(&ran.stderr).contains("changed whenever it was read"));
+        back_up(&scene, "code");
+    }
+    scene.ok(OWNER, "storage get code back");
+    for object in fs::read_dir(scene.path("back/.git/objects")).expect("it is restored") {
+        let number = object.expect("listed").file_name();
+        let file = scene.path(&format!("back/file-{}", number.display()));
+        assert!(file.exists(), "{file:?}");
+    }
+}
+
+#[test]
 fn a_file_is_stored_only_when_its_writer_has_left_it_whole() {
     let scene = Scene::new(3);
     a_save_with_a_pause_is_stored_whole(&scene);

@@ -48,7 +48,7 @@ use alloc::collections::BTreeSet;
 use bidding::Bidding;
 use execution::Execution;
 use file_queries::FileQueries;
-use jobs::{Jobs, job::Job, lease::Relation};
+use jobs::{Jobs, lease::Relation};
 use offers::Gate;
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
 use pocketmesh_wire::{
@@ -148,7 +148,9 @@ impl State {
     pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
         match command {
             Command::Submit(submission) => self.jobs.submit(context, id, *submission),
-            Command::Stop(job) => self.jobs.stop(context, id, job, Job::stop),
+            Command::Stop(job) => self.jobs.stop(context, id, job, |job, context| {
+                job.wind_up(context, End::Stopped);
+            }),
             Command::Abandon(job) => self.jobs.stop(context, id, job, |job, _| job.abandon()),
             Command::Pause(job) => self.jobs.steer(context, id, job, Course::Paused, None),
             Command::Resume { job, budget } => {

@@ -222,7 +222,7 @@ mod tests {
              --check c --output-limit 77 --env 'A=\"\n' --env B= -- {index} '' -- -x 1",
             "p --range 0..9 --replicas 3 --provisional --fleet-only --custodian nas",
             "p --range 0..9 --require country=DE,uptime>=0.9 --trusted-only --check-trusted",
-            "p --range 0..9 --answer-risk 0.5% --assume-independent",
+            "p --range 0..9 --answer-risk 0.5% --assume-independent --max-failures 3",
             "p -i a --split block=1MB --name n --tag --one-header --named-outputs --no-fleet-only",
             "--native --python 3.10 --requirements r.txt -- python -V",
             "--native --needs cores=2,memory=1GiB --needs label=gpu --checkpoint -- true",

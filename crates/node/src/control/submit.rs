@@ -93,12 +93,7 @@ async fn assemble_run(
     require_disk(server).await?;
     let mut programs = request.programs();
     let is_native = request.native.is_some();
-    let asked = (request.retries, &request.exclude[..]);
-    let placement = Placement {
-        max_failures: request.max_failures,
-        ..Placement::default()
-    };
-    let placement = native::place(server, placement, asked, is_native).await?;
+    let placement = placement_of_new(server, &request).await?;
     let options = audience::of_new(server, &request, &placement).await?;
     let limits = limits_of_new(server, &request);
     let files = InputFiles::new(&server.store, request.files).await?;
@@ -187,6 +182,15 @@ async fn complete(
     native::list_sent(server, &mut prepared.job).await?;
     working_folder::check(server, &prepared.job, prepared.inputs).await?;
     quote::fit_checks(server, prepared).await
+}
+
+async fn placement_of_new(server: &ControlServer, request: &SubmitJob) -> Answer<Placement> {
+    let placement = Placement {
+        max_failures: request.max_failures,
+        ..Placement::default()
+    };
+    let asked = (request.retries, &request.exclude[..]);
+    native::place(server, placement, asked, request.native.is_some()).await
 }
 
 fn limits_of_new(server: &ControlServer, request: &SubmitJob) -> TaskLimits {

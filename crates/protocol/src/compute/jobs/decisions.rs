@@ -35,6 +35,10 @@ enum Decision {
 impl Decisions {
     /// Stores what a job has decided. Returns whether that has reopened any of its tasks.
     pub fn store(&mut self, context: &mut Context, id: JobId, job: &mut Job) -> bool {
+        // This comes first, because the end decides the tasks that wait for another attempt.
+        if JobView::of(job).has_failed_too_often() {
+            job.wind_up(context, End::FailedTooOften);
+        }
         self.store_finals(context, id, job);
         let had_doubted = job.reopen_doubted(context);
         // Nothing waits for these records. A later one says whether the results are final.
@@ -141,7 +145,7 @@ impl Decisions {
                 job.on_draw_stored(context, window, is_own);
             }),
             Decision::Window(id, number, window) => table.change(context, id, |job, context| {
-                job.on_window_stored(context, number, &window);
+                job.finals().on_window_stored(context, number, &window);
             }),
             Decision::Course(command) => context.reply(command, Reply::Steered),
             Decision::End(id, end, at) => {

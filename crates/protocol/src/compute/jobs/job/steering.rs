@@ -49,13 +49,6 @@ impl Steering<'_> {
         }
     }
 
-    /// Whether the job has tasks left, and has reached its owner's limit on failures.
-    pub fn has_failed_too_often(&self) -> bool {
-        let failed = self.counts.unsuccessful + self.counts.unresolved;
-        let limit = self.attempts.placement().max_failures;
-        limit.is_some_and(|limit| failed >= limit.get()) && !self.tasks.is_complete()
-    }
-
     /// Ends a job whose tasks are all final, or that has audited what it had.
     pub fn end_if_done(&mut self) {
         // The tasks that a stop has ended have results too.

@@ -49,7 +49,7 @@ use crate::{
         standing::Awards,
         status::{Counts, Summary},
         turns::Turns,
-        verification::windows::{Window, WindowId},
+        verification::windows::WindowId,
     },
     context::Context,
     record::RecordId,
@@ -347,17 +347,11 @@ impl Job {
         }
         context.timers.set(Timer::OfferAgain(self.id), context.now);
         self.watch(context);
-        self.heed_failures(context);
     }
 
     /// Ends the job at once, with the results that are final.
     pub fn abandon(&mut self) {
         self.life.end(End::Stopped);
-    }
-
-    /// The owner stops the job.
-    pub fn stop(&mut self, context: &mut Context) {
-        self.wind_up(context, End::Stopped);
     }
 
     /// The deadline has passed.
@@ -367,14 +361,8 @@ impl Job {
         self.wind_up(context, End::Expired);
     }
 
-    /// Is due whenever results have become final.
-    fn heed_failures(&mut self, context: &mut Context) {
-        if self.steering().has_failed_too_often() {
-            self.wind_up(context, End::FailedTooOften);
-        }
-    }
-
-    fn wind_up(&mut self, context: &mut Context, end: End) {
+    /// Ends the job before its last task, once the results that it has are checked.
+    pub fn wind_up(&mut self, context: &mut Context, end: End) {
         if self.steering().wind_up(end) {
             self.steer(context, Course::Ending(end), None);
             if self.spec.is_native() {
@@ -429,13 +417,6 @@ impl Job {
     pub fn on_finals_stored(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
         self.finals().on_stored(context, tasks);
         self.steps(context, tasks);
-        self.heed_failures(context);
-    }
-
-    /// The results of a window are final now.
-    pub fn on_window_stored(&mut self, context: &mut Context, id: WindowId, window: &Window) {
-        self.finals().on_window_stored(context, id, window);
-        self.heed_failures(context);
     }
 
     /// The end is on disk.

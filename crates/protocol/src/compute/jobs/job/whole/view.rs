@@ -57,6 +57,13 @@ impl<'a> JobView<'a> {
         &self.0.spec
     }
 
+    /// Whether the job has tasks left, and has reached its owner's limit on failures.
+    pub fn has_failed_too_often(self) -> bool {
+        let failed = self.0.counts.unsuccessful + self.0.counts.unresolved;
+        let limit = self.0.attempts.placement().max_failures;
+        limit.is_some_and(|limit| failed >= limit.get()) && !self.0.tasks.is_complete()
+    }
+
     /// When the job was submitted.
     pub fn submitted_at(self) -> UnixTime {
         self.0.life.submitted_at()

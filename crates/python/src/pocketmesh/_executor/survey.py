@@ -55,10 +55,14 @@ class Survey:
             return {place: self._defaults[place] for place in sorted(self._changed)}
 
     def _is_as_before(self) -> bool:
-        contents = gc.get_referents(*self._containers)
+        contents = self._present_contents()
         if self._contents is None or len(contents) != len(self._contents):
             return False
         return all(map(operator.is_, contents, self._contents))
+
+    def _present_contents(self) -> list[object]:
+        # A module that is imported anew leaves the containers of the old one as they were.
+        return [*map(sys.modules.get, self._modules), *gc.get_referents(*self._containers)]
 
     def _watch(self, reader: Reader) -> None:
         """The collector lists the contents of containers a hundred times as fast as a reader."""
@@ -67,7 +71,7 @@ class Survey:
         objects = [value for value in values.values() if not inspect.isfunction(value)]
         namespaces = [inner for inner in gc.get_referents(*objects) if type(inner) is dict]
         self._containers = objects + namespaces
-        self._contents = gc.get_referents(*self._containers)
+        self._contents = self._present_contents()
         unwatched: dict[Place, None] = {}
         for place in self._defaults:
             if place[:-1] in unwatched or _changes_unseen(place, reader.value(place)):

@@ -69,7 +69,7 @@ impl Guard {
     pub(super) fn hook(&self) -> DatagramHook {
         let guard = self.clone();
         DatagramHook::new(move |packet, _| {
-            // Nodes can name further ones without an end. A query stops when it hears no more.
+            // Nodes can name further nodes endlessly. Dropping their answers ends the query.
             let passes = guard.allowance.bytes_left() > 0 && guard.passes(packet);
             let received = (HEADER_BYTES + packet.len()) as u64;
             let download = &guard.allowance.meters.download;

@@ -147,7 +147,7 @@ pub enum Event {
 pub enum Retry {
     /// Its command could not start on that device.
     NotStarted,
-    /// It has needed more disk, memory or processes than that device lends.
+    /// It has needed more disk or memory than that device lends.
     TooLarge,
     /// So many tasks have failed there that the device may be the cause.
     DeviceInDoubt,

@@ -9,12 +9,13 @@ import hashlib
 import os
 import shutil
 import sys
+import threading
 import time
 from pathlib import Path
 from typing import NamedTuple
 
 from accounts import Account
-from lab import MIB, Lab, background, sized, until, write
+from lab import MIB, Lab, sized, until, write
 from lab.hosts import Host
 
 REFERENCE_BYTES = sized(64, 5 << 10) * MIB
@@ -90,25 +91,33 @@ def peak_bytes(member: Account) -> int:
     return int(status.split("VmHWM:")[1].split()[0]) << 10
 
 
-def release_when_all_wait(lenders: list[Account], tasks: int) -> None:
+def release_when_all_wait(lenders: list[Account], tasks: int, ended: threading.Event) -> None:
     def marks() -> list[str]:
-        patterns = [f"{it.home}/native/**/waiting" for it in lenders]
-        return [mark for it in patterns for mark in glob.glob(it, recursive=True)]
+        patterns = [f"{it.home}/native/confined/*/tmp/waiting" for it in lenders]
+        return [mark for it in patterns for mark in glob.glob(it)]
 
-    until(lambda: len(marks()) == tasks)
-    for mark in marks():
-        os.remove(mark)
+    until(lambda: len(marks()) >= tasks)
+    # A task that runs a second time waits again.
+    while not ended.wait(0.1):
+        for mark in marks():
+            Path(mark).unlink(missing_ok=True)
 
 
 def run_rows(members: list[Account], reference: Path, script: str, *flags: str) -> Ran:
     ana, *lenders = members
-    background(release_when_all_wait, lenders, ana.json("native", "list")["lent_slots"])
+    ended = threading.Event()
+    tasks = len((ana.folder / "rows.csv").read_text().splitlines()) - 1
+    releasing = threading.Thread(target=release_when_all_wait, args=(lenders, tasks, ended))
+    releasing.daemon = True
+    releasing.start()
     job = "run", "--native", "--rows", "rows.csv", "--send", reference, *flags
     command = ana.command(*job, "--", "sh", "-ec", WAIT + script, "sh", reference)
     before = [it.host.traffic().up for it in members]
     began = time.monotonic()
     *lines, peak = ana.host.run(sys.executable, "-Sc", WITH_PEAK, *command).stdout.splitlines()
     seconds = time.monotonic() - began
+    ended.set()
+    releasing.join()
     sent = [it.host.traffic().up - up for it, up in zip(members, before, strict=True)]
     print(f"{len(lines)} tasks took {seconds:.1f} s; Ana, Ben and Cleo sent {sent} bytes")
     return Ran(

@@ -198,7 +198,9 @@ fn join_layers(overlay: &Overlay, device: File, reports: &UnixStream) -> io::Res
     )?;
     Report::Made.send(reports, vec![device.into()])?;
     let lower = String::from_iter(overlay.lower.iter().map(|name| format!("{name}:")));
-    // With `volatile`, the end of a cell does not sync the whole disk.
+    // With `volatile`, the end of a cell does not sync the whole disk. But the kernel then refuses
+    // its folder a second time, which comes if a cell is made anew before its task has started.
+    crate::files::remove(&Path::new(OWN).join(WORK).join("work"))?;
     let options = format!(
         "lowerdir={lower}{SERVED},upperdir={OWN}/{UPPER},workdir={OWN}/{WORK},userxattr,volatile,xino=off"
     );

@@ -64,6 +64,7 @@ fn main() -> ExitCode {
         limits::a_task_occupies_its_cores,
         limits::signals_reach_a_process_in_another_session,
         mount::a_task_sees_what_a_local_run_sees,
+        mount::a_task_starts_while_the_device_mounts_a_disk,
         mount::only_what_a_task_reads_crosses_the_line_and_only_once,
         mount::a_miss_fails_the_task_whatever_its_exit_code,
         mount::an_editable_install_names_the_folder_that_it_lacks,

@@ -12,6 +12,7 @@ use std::{
     io::{Read, Write},
     os::unix::net::UnixStream,
     thread,
+    time::Duration,
 };
 
 /// The paths that a task returns, which must succeed.
@@ -40,6 +41,21 @@ pub fn a_task_sees_what_a_local_run_sees() {
     let look = "realpath link; stat -c %F link; cksum link";
     let there = lab.ben.run(lab.task(&["link"], look));
     assert_eq!(there.unwrap(), shell(&lab.ana, look));
+}
+
+pub fn a_task_starts_while_the_device_mounts_a_disk() {
+    let lab = Lab::new("mkdir stick; echo 1 >a");
+    let task = lab.task(&["."], "cat a");
+    let stick = format!("{}\n", lab.ana.path("stick").display());
+    thread::scope(|scope| {
+        let run = scope.spawn(|| lab.ben.run(task));
+        // Fewer mounts than a cell has attempts.
+        for _ in 0..6 {
+            thread::park_timeout(Duration::from_millis(15));
+            fs::write("mounts", &stick).unwrap();
+        }
+        assert_eq!(run.join().unwrap().unwrap(), "1\n");
+    });
 }
 
 pub fn only_what_a_task_reads_crosses_the_line_and_only_once() {

@@ -7,11 +7,13 @@
 //! | --- | --- |
 //! | `tree` | what that file system shows, and what the task has sought in vain |
 //! | `fuse` | the kernel's requests to it |
+//! | `imports` | which of Python's listings are no search for data |
 //! | `changes` | the meaning of what the task has written |
 
 mod changes;
 #[cfg(target_os = "linux")]
 mod fuse;
+mod imports;
 #[cfg_attr(
     not(target_os = "linux"),
     expect(dead_code, reason = "only Linux mounts")
@@ -30,6 +32,7 @@ use crate::{
     loans::Loan,
     sent::{Provided, layout},
     task::{FAILED, Fault, Flags, Setup},
+    variables::Variables,
 };
 use parking_lot::Mutex;
 use pocketmesh_types::{
@@ -43,10 +46,10 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering::Relaxed},
 };
-use tree::{Mark, Tree, Watch};
+use tree::{Mark, Tree};
 
-/// With this variable, a job counts the listings of Python's imports too.
-const STRICT: &str = "POCKETMESH_STRICT_LISTINGS";
+/// With this variable, `out/` is a folder of the owner's like any other.
+const PLAIN_OUT: &str = "POCKETMESH_PLAIN_OUT";
 
 /// The layers of one task, or of one resident process.
 pub struct Mount {
@@ -68,6 +71,7 @@ pub struct Mount {
     /// The place of `out/`, unless that is one of the owner's folders like any other.
     out: Option<String>,
     is_resident: bool,
+    watches_imports: bool,
 }
 
 /// The daemon's end of the lowest layer.
@@ -109,17 +113,19 @@ impl Mount {
         let sent = sent_marks(&mut provided, native)?;
         named.extend(sent.keys().chain(&provided.links).cloned());
         marks.extend(sent);
-        let watch = watch_of(setup);
+        // A large input of `-i` is no claim that the task should see what its owner sees.
+        let is_watched = native.layout.is_some() && native.sent.iter().any(|it| it.alias.is_none());
         let out = format!("{working}/{OUT}");
         let is_named = named
             .iter()
             .chain(&real_returns)
             .any(|place| is_within(place, &out));
-        let out = (watch != Watch::All && !is_named).then_some(out);
+        let is_plain = is_named || setup.env.iter().any(|(name, _)| name == PLAIN_OUT);
+        let out = (!is_plain).then_some(out);
         if let Some(out) = &out {
             marks.insert(out.clone(), Mark::Unlisted);
         }
-        let tree = Tree::new(&provided.layout, marks, &working, watch, provided.source);
+        let tree = Tree::new(&provided.layout, marks, is_watched, provided.source);
         let is_top = |place: &&String| !place.contains('/') && layout::may_show(native, place);
         let tops = provided
             .layout
@@ -145,6 +151,7 @@ impl Mount {
             returns: real_returns,
             out,
             is_resident: native.resident,
+            watches_imports: is_watched && imports::may_lack_modules(native),
         })
     }
 
@@ -198,6 +205,14 @@ impl Mount {
         Ok((overlay, self.server.clone()))
     }
 
+    /// Lets the Python of a cell say which of its listings serve imports.
+    pub fn watch_imports(&self, view: &mut View, variables: &mut Variables) -> io::Result<()> {
+        if self.watches_imports {
+            imports::watch(view, variables)?;
+        }
+        Ok(())
+    }
+
     /// Whether the run is void, so that its processes should end.
     pub fn has_failed(&self) -> bool {
         self.server.flags.is_stopped.load(Relaxed)
@@ -217,11 +232,6 @@ impl Mount {
     /// Fails if the task has looked for something that its owner has, and did not send.
     pub fn check_misses(&self, flags: &Flags) -> Result<(), Fault> {
         self.server.tree.lock().check_misses(flags)
-    }
-
-    /// A folder in which Python has looked for modules, and seen only the sent files.
-    pub fn searched_for_modules(&self) -> Option<String> {
-        self.server.tree.lock().searched_for_modules()
     }
 
     fn point_at(&self, place: &Path) -> io::Result<MountPoint> {
@@ -333,18 +343,6 @@ fn sent_marks(provided: &mut Provided, native: &Native) -> Result<BTreeMap<Strin
         }
     }
     Ok(marks)
-}
-
-fn watch_of(setup: &Setup) -> Watch {
-    let native = &setup.native;
-    // A large input of `-i` is no claim that the task should see what its owner sees.
-    if native.layout.is_none() || native.sent.iter().all(|sent| sent.alias.is_some()) {
-        Watch::Nothing
-    } else if setup.env.iter().any(|(name, _)| name == STRICT) {
-        Watch::All
-    } else {
-        Watch::AllButImports
-    }
 }
 
 /// The names in the working folder that belong to the task, whatever its owner has there.

@@ -140,6 +140,9 @@ impl Starter {
         if let Some(python) = python {
             python.show_in(&mut view);
         }
+        if let Some(mount) = start.mount {
+            mount.watch_imports(&mut view, &mut order.variables)?;
+        }
         let overlay = start.mount.map(|mount| mount.show_in(&mut view, folder));
         let overlay = overlay.transpose()?;
         order.folder = start.mount.map(Mount::working_folder);

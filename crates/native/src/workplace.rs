@@ -446,14 +446,6 @@ impl Workplace {
         if exit.is_ok() || self.process.is_none() {
             mount.check_misses(&attempt.run.flags)?;
         }
-        if matches!(exit, Ok(Exit::Code(1..)))
-            && let Some(folder) = mount.searched_for_modules()
-        {
-            let note = format!(
-                "Python saw only the sent files in {folder:?}: if it lacks a module, add `--send {folder}`"
-            );
-            site.remark(&note, attempt)?;
-        }
         exit
     }
 

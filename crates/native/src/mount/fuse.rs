@@ -15,7 +15,7 @@ use fuser::{
 };
 use std::{
     ffi::OsStr,
-    fs, io,
+    io,
     os::fd::OwnedFd,
     sync::atomic::Ordering::Relaxed,
     thread,
@@ -111,7 +111,7 @@ impl Filesystem for Server {
 
     fn readdir(
         &self,
-        request: &Request,
+        _: &Request,
         inode: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -119,7 +119,7 @@ impl Filesystem for Server {
     ) {
         let listed = self.with(inode, |tree, folder, flags| {
             let children = match offset {
-                0 => tree.list(folder, || is_python(request.pid()), flags)?,
+                0 => tree.list(folder, flags)?,
                 _ => tree.children(folder, flags)?,
             };
             let dots = [(".", folder), ("..", folder)].into_iter();
@@ -145,12 +145,6 @@ impl Filesystem for Server {
             Err(error) => reply.error(error),
         }
     }
-}
-
-fn is_python(process: u32) -> bool {
-    let program = fs::read_link(format!("/proc/{process}/exe")).unwrap_or_default();
-    let name = program.file_name().unwrap_or_default();
-    name.as_encoded_bytes().starts_with(b"python")
 }
 
 fn inode_of(node: NodeId) -> INodeNo {

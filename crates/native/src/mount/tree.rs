@@ -3,6 +3,7 @@
 //!
 //! A folder gets its entries when it is first used, and keeps them for the whole task.
 
+use super::imports::Notice;
 use crate::{
     confinement::view,
     sent::{Found, Kind, Listed, Sought, Source, layout},
@@ -41,15 +42,6 @@ pub enum Mark {
     Unlisted,
 }
 
-/// Which lookups outside of the sent folders count.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Watch {
-    Nothing,
-    /// Python lists the folder of its script before each first import, whatever it then does.
-    AllButImports,
-    All,
-}
-
 /// Where a folder's entries come from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Zone {
@@ -75,13 +67,14 @@ pub struct Tree {
     bytes: usize,
     layout: Arc<Folder>,
     marks: BTreeMap<String, Mark>,
-    working: String,
-    watch: Watch,
+    /// Whether lookups outside of the sent folders count.
+    is_watched: bool,
     /// The paths at which the cell shows this tree.
     roots: BTreeSet<PathBuf>,
     source: Option<Source>,
     sought: BTreeSet<Sought>,
-    searched_for_modules: Option<NodeId>,
+    /// For each folder, how many of the next listings serve imports.
+    imports: BTreeMap<NodeId, usize>,
     fault: Option<Fault>,
 }
 
@@ -89,8 +82,7 @@ impl Tree {
     pub fn new(
         layout: &Arc<Folder>,
         marks: BTreeMap<String, Mark>,
-        working: &str,
-        watch: Watch,
+        is_watched: bool,
         source: Option<Source>,
     ) -> Self {
         let root = Node {
@@ -105,12 +97,11 @@ impl Tree {
             bytes: 0,
             layout: Arc::clone(layout),
             marks,
-            working: working.into(),
-            watch,
+            is_watched,
             roots: BTreeSet::new(),
             source,
             sought: BTreeSet::new(),
-            searched_for_modules: None,
+            imports: BTreeMap::new(),
             fault: None,
         }
     }
@@ -138,34 +129,33 @@ impl Tree {
         flags: &Flags,
     ) -> Result<Option<NodeId>, Fault> {
         let child = child_of(&self.children(folder, flags)?, name);
-        let place = join(&self.nodes[folder].place, name);
-        let is_unsent = self.nodes[folder].zone == Zone::Unsent;
-        if child.is_none() && is_unsent && !self.marks.contains_key(&place) {
-            self.note(Sought { place, seen: None }, flags)?;
+        if child.is_some() || self.nodes[folder].zone != Zone::Unsent {
+            return Ok(child);
         }
-        Ok(child)
+        match Notice::of(name) {
+            None => self.note_lookup(folder, name, flags)?,
+            Some(Notice::Import) => *self.imports.entry(folder).or_default() += 1,
+            Some(Notice::Listing) => self.note_listing(folder, flags)?,
+            Some(Notice::Module(module)) => {
+                for file in [format!("{module}.py"), format!("{module}/__init__.py")] {
+                    self.note_lookup(folder, &file, flags)?;
+                }
+            }
+        }
+        Ok(None)
     }
 
-    /// The entries of a folder, for a process that may be Python's.
+    /// The entries of a folder that the task lists.
     pub fn list(
         &mut self,
         folder: NodeId,
-        is_python: impl FnOnce() -> bool,
         flags: &Flags,
     ) -> Result<Arc<[(String, NodeId)]>, Fault> {
         let children = self.children(folder, flags)?;
-        let Node { place, zone, .. } = &self.nodes[folder];
-        if *zone == Zone::Unsent {
-            let mut seen = BTreeSet::from_iter(children.iter().map(|(name, _)| name.clone()));
-            seen.extend(below(&self.marks, place).map(|(name, ..)| name.to_owned()));
-            let has_script = *place == self.working || seen.iter().any(|it| it.ends_with(".py"));
-            if self.watch == Watch::AllButImports && has_script && is_python() {
-                self.searched_for_modules = Some(folder);
-            } else {
-                let place = place.clone();
-                let seen = Some(seen);
-                self.note(Sought { place, seen }, flags)?;
-            }
+        match self.imports.get_mut(&folder) {
+            Some(announced @ 1..) => *announced -= 1,
+            _ if self.nodes[folder].zone == Zone::Unsent => self.note_listing(folder, flags)?,
+            _ => {}
         }
         Ok(children)
     }
@@ -225,11 +215,6 @@ impl Tree {
         self.fault.take()
     }
 
-    pub fn searched_for_modules(&self) -> Option<String> {
-        let folder = &self.nodes[self.searched_for_modules?];
-        Some(format!("/{}", folder.place))
-    }
-
     /// Fails if the owner has any of what was sought since the last call.
     pub fn check_misses(&mut self, flags: &Flags) -> Result<(), Fault> {
         let sought = Vec::from_iter(std::mem::take(&mut self.sought));
@@ -249,8 +234,29 @@ impl Tree {
         ))
     }
 
+    /// Notes a path below a folder, unless it begins with a name that the task finds there.
+    fn note_lookup(&mut self, folder: NodeId, path: &str, flags: &Flags) -> Result<(), Fault> {
+        let name = path.split_once('/').map_or(path, |(name, _)| name);
+        let is_shown = child_of(&self.children(folder, flags)?, name).is_some();
+        let folder = &self.nodes[folder].place;
+        if is_shown || self.marks.contains_key(&join(folder, name)) {
+            return Ok(());
+        }
+        let place = join(folder, path);
+        self.note(Sought { place, seen: None }, flags)
+    }
+
+    fn note_listing(&mut self, folder: NodeId, flags: &Flags) -> Result<(), Fault> {
+        let children = self.children(folder, flags)?;
+        let place = self.nodes[folder].place.clone();
+        let mut seen = BTreeSet::from_iter(children.iter().map(|(name, _)| name.clone()));
+        seen.extend(below(&self.marks, &place).map(|(name, ..)| name.to_owned()));
+        let seen = Some(seen);
+        self.note(Sought { place, seen }, flags)
+    }
+
     fn note(&mut self, sought: Sought, flags: &Flags) -> Result<(), Fault> {
-        if self.watch != Watch::Nothing {
+        if self.is_watched {
             self.sought.insert(sought);
         }
         if self.sought.len() < SOUGHT_MAX {

@@ -67,6 +67,7 @@ fn main() -> ExitCode {
         mount::a_task_starts_while_the_device_mounts_a_disk,
         mount::only_what_a_task_reads_crosses_the_line_and_only_once,
         mount::a_miss_fails_the_task_whatever_its_exit_code,
+        mount::python_misses_what_it_lists_or_imports_and_nothing_else,
         mount::an_editable_install_names_the_folder_that_it_lacks,
         mount::a_change_returns_or_fails_the_task,
         mount::a_failed_fetch_leaves_no_result_and_no_process,

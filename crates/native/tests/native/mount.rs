@@ -48,13 +48,14 @@ pub fn a_task_starts_while_the_device_mounts_a_disk() {
     let task = lab.task(&["."], "cat a");
     let stick = format!("{}\n", lab.ana.path("stick").display());
     thread::scope(|scope| {
-        let run = scope.spawn(|| lab.ben.run(task));
         // Fewer mounts than a cell has attempts.
-        for _ in 0..6 {
-            thread::park_timeout(Duration::from_millis(15));
-            fs::write("mounts", &stick).unwrap();
-        }
-        assert_eq!(run.join().unwrap().unwrap(), "1\n");
+        scope.spawn(|| {
+            for _ in 0..6 {
+                thread::park_timeout(Duration::from_millis(15));
+                fs::write("mounts", &stick).unwrap();
+            }
+        });
+        assert_eq!(lab.ben.run(task).unwrap(), "1\n");
     });
 }
 
@@ -119,6 +120,30 @@ pub fn a_miss_fails_the_task_whatever_its_exit_code() {
     ] {
         assert_eq!(lab.ben.run(lab.task(sent, line)), Ok(shell(&lab.ana, line)));
     }
+}
+
+pub fn python_misses_what_it_lists_or_imports_and_nothing_else() {
+    let lab = Lab::new(
+        "mkdir csv json; touch a.csv b.csv ours.py json/__init__.py
+         echo 'import csv, importlib.metadata as m; m.entry_points()' >tool.py",
+    );
+    let task = |line: &str| lab.task(&["tool.py", "a.csv"], &format!("{line} || true"));
+    for (line, missed) in [
+        ("python3 -c 'import os; os.listdir()'", ""),
+        ("python3 -c 'import glob; glob.glob(\"*.csv\")'", ""),
+        ("python3 -c 'import ours'", "/ours.py"),
+        ("python3 -c 'import json'", "/json/__init__.py"),
+        ("python3 -E tool.py", ""),
+    ] {
+        let folder = lab.ana.path("").components().as_path().to_owned();
+        let advice = format!("add `--send {}{missed}`", folder.display());
+        lab.ben.assert_fails(task(line), &advice);
+    }
+    // A new file makes Python list the folder again.
+    let line = "python3 -c 'import tool, os, sys; open(\"new\", \"w\"); import fractions
+print(sys.path, sys.modules[\"sitecustomize\"].__file__)'";
+    let there = lab.ben.run(lab.task(&["tool.py"], line)).unwrap();
+    assert_eq!(there, shell(&lab.ana, line));
 }
 
 pub fn an_editable_install_names_the_folder_that_it_lacks() {

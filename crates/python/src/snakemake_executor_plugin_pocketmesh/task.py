@@ -56,8 +56,7 @@ class Task:
             *(f"--send={path}" for path in [*self.sent, self.scratch]),
             *(f"--return={path}" for path in returned),
             f"--env=PATH={self.search_path}",
-            # A job that fails for a harmless listing only runs here instead.
-            "--env=POCKETMESH_STRICT_LISTINGS=1",
+            "--env=POCKETMESH_PLAIN_OUT=1",
             *("--", "bash", str(script)),
         ]
 

@@ -21,7 +21,13 @@ mod restrictions;
 pub mod sockets;
 pub mod view;
 
-use crate::{files::Temporary, group, loans::Loan, mount::Server, task::Fault};
+use crate::{
+    files::{Listing, Temporary},
+    group,
+    loans::Loan,
+    mount::Server,
+    task::Fault,
+};
 pub use channel::Order;
 use channel::Report;
 use mounts::Overlay;
@@ -81,6 +87,8 @@ pub struct Cell {
     exits: Option<ChildStdout>,
     _proxy: Option<Proxy>,
     scratch: Temporary,
+    /// What that held before the first command: the mount points.
+    first_contents: Vec<Listing>,
 }
 
 impl Cell {
@@ -92,6 +100,7 @@ impl Cell {
         plan.order.may_see_sockets = plan.view.shown_socket().is_some();
         let (mut child, channel) = make(&plan)?;
         let order = plan.order;
+        let first_contents = view::contents_of(plan.view.scratch());
         let Ok((report, descriptors)) = order
             .send(&channel)
             .and_then(|()| Report::receive(&channel))
@@ -108,9 +117,9 @@ impl Cell {
             let mut next = || others.next().ok_or_else(out_of_descriptors);
             let proc = next()?;
             let proxy = order.has_proxy.then(|| Proxy::start(next()?.into()));
-            Ok((proc, proxy.transpose()?))
+            Ok((proc, proxy.transpose()?, first_contents?))
         });
-        let (proc, _proxy) = match adopted {
+        let (proc, _proxy, first_contents) = match adopted {
             Ok(adopted) => adopted,
             Err(fault) => {
                 drop(channel);
@@ -124,6 +133,7 @@ impl Cell {
             exits,
             _proxy,
             scratch: plan.view.into_scratch(),
+            first_contents,
         };
         Ok((child, cell))
     }
@@ -146,6 +156,11 @@ impl Cell {
     /// Holds its home, `/tmp` and `/dev/shm`.
     pub fn scratch(&self) -> &Path {
         self.scratch.path()
+    }
+
+    /// Whether no command has left anything there.
+    pub fn is_as_made(&self) -> bool {
+        view::contents_of(self.scratch()).is_ok_and(|now| now == self.first_contents)
     }
 
     pub fn signal(&self, signal: Signal) {

@@ -103,6 +103,10 @@ impl TaskFolder {
         Ok(())
     }
 
+    pub fn has_input(&self) -> bool {
+        self.input.is_some()
+    }
+
     /// Removes what a task has added. Returns whether the folder is as it was at first.
     pub fn reset(&self) -> io::Result<bool> {
         let mut kept = 0;

@@ -27,7 +27,7 @@ use crate::{
         mounts::{self, Overlay},
         view::{MountPoint, View},
     },
-    files::{self, Temporary},
+    files::{self, Listing, Temporary},
     folder::{OUT, TEMPORARY, TaskFolder},
     loans::Loan,
     sent::{Provided, layout},
@@ -51,7 +51,7 @@ use tree::{Mark, Tree};
 /// With this variable, `out/` is a folder of the owner's like any other.
 const PLAIN_OUT: &str = "POCKETMESH_PLAIN_OUT";
 
-/// The layers of one task, or of one resident process.
+/// The layers of one cell.
 pub struct Mount {
     server: Server,
     /// The place of the working folder.
@@ -72,6 +72,8 @@ pub struct Mount {
     out: Option<String>,
     is_resident: bool,
     watches_imports: bool,
+    /// The top layer before the first task, if the mount can serve several.
+    first_top: Option<Listing>,
 }
 
 /// The daemon's end of the lowest layer.
@@ -134,6 +136,7 @@ impl Mount {
             .filter(is_top)
             .cloned()
             .collect();
+        let is_shared = has_same_paths_for_all(native) && !folder.has_input();
         provided.ahead.retain(|_, is_software| *is_software);
         Ok(Self {
             server: Server {
@@ -152,6 +155,7 @@ impl Mount {
             out,
             is_resident: native.resident,
             watches_imports: is_watched && imports::may_lack_modules(native),
+            first_top: is_shared.then(|| top_of(folder)).transpose()?,
         })
     }
 
@@ -164,6 +168,9 @@ impl Mount {
     pub fn show_in(&self, view: &mut View, folder: &TaskFolder) -> io::Result<(Overlay, Server)> {
         let mut overlay =
             Overlay::new(view, folder.layers(), self.trees.iter().map(|it| it.path()));
+        if self.watches_imports {
+            imports::show_in(view)?;
+        }
         let absolute = |place: &String| Path::new("/").join(place);
         let mut roots =
             BTreeSet::from_iter(self.named.iter().map(|it| view.root_for(&absolute(it))));
@@ -205,12 +212,22 @@ impl Mount {
         Ok((overlay, self.server.clone()))
     }
 
-    /// Lets the Python of a cell say which of its listings serve imports.
-    pub fn watch_imports(&self, view: &mut View, variables: &mut Variables) -> io::Result<()> {
+    pub fn add_variables(&self, variables: &mut Variables) {
         if self.watches_imports {
-            imports::watch(view, variables)?;
+            imports::add_variable(variables);
         }
-        Ok(())
+    }
+
+    /// Whether further tasks of the job would get the same layers.
+    pub fn is_same_for_all(&self) -> bool {
+        self.first_top.is_some()
+    }
+
+    /// Whether one of those would notice nothing of the last task. The daemon cannot undo a change,
+    /// because the overlay would not notice.
+    pub fn is_untouched(&self, folder: &TaskFolder) -> bool {
+        let is_same = |first: &Listing| top_of(folder).is_ok_and(|now| now == *first);
+        !self.has_failed() && self.first_top.as_ref().is_some_and(is_same)
     }
 
     /// Whether the run is void, so that its processes should end.
@@ -343,6 +360,20 @@ fn sent_marks(provided: &mut Provided, native: &Native) -> Result<BTreeMap<Strin
         }
     }
     Ok(marks)
+}
+
+fn has_same_paths_for_all(native: &Native) -> bool {
+    let mut sent = native.sent.iter().flat_map(|sent| &sent.paths);
+    native.returns.is_empty() && !native.checkpoints && !sent.any(|path| path.contains('{'))
+}
+
+fn top_of(folder: &TaskFolder) -> io::Result<Listing> {
+    let mut top = files::list(&folder.writable())?;
+    // The overlay marks the folders that it joins.
+    for entry in top.values_mut().filter(|entry| entry.kind.is_dir()) {
+        entry.changed_ns = 0;
+    }
+    Ok(top)
 }
 
 /// The names in the working folder that belong to the task, whatever its owner has there.

@@ -260,8 +260,12 @@ impl Shared {
                     .iter()
                     .rposition(|place| place.suits(&task, &run.cards));
                 let mut place = suited.map(|at| state.idle.remove(at));
-                let ended =
-                    MutexGuard::unlocked(&mut state, || self.site.run(&mut place, task, &run));
+                let in_the_way = state.idle.extract_if(.., |it| it.is_in_the_way_of(&task));
+                let in_the_way = Vec::from_iter(in_the_way);
+                let ended = MutexGuard::unlocked(&mut state, || {
+                    drop(in_the_way);
+                    self.site.run(&mut place, task, &run)
+                });
                 state.count_usage();
                 state.running.remove(&id);
                 if run.flags.is_stopped.load(Relaxed) {

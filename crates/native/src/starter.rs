@@ -7,7 +7,6 @@ use crate::{
         packages::Environment,
         view::{self, View},
     },
-    files::Listing,
     folder::TaskFolder,
     group::Group,
     loans::Loan,
@@ -48,7 +47,6 @@ pub struct Starter {
 /// A cell before its first command.
 struct FreshCell {
     made: Instant,
-    contents: Vec<Listing>,
     /// The folders in which no socket may appear.
     watched: Vec<PathBuf>,
 }
@@ -96,6 +94,13 @@ impl Starter {
         })
     }
 
+    /// Whether the next command can start in the cell of the last one, and notice nothing of that.
+    pub fn can_follow(&self, last: &Process) -> bool {
+        let cell = self.fresh.as_ref().zip(last.idle_cell());
+        cell.is_some_and(|(fresh, cell)| fresh.made.elapsed() < CELL_AGE_MAX && cell.is_as_made())
+    }
+
+    /// `last` has a cell in which the command [can follow](Self::can_follow).
     pub fn start(
         &mut self,
         dir: &Path,
@@ -111,13 +116,15 @@ impl Starter {
             Mode::Unconfined(group) => return start_in(group, here, task, &variables),
             Mode::Confined(loan, python) => (loan, python),
         };
+        if let Some(mount) = start.mount {
+            mount.add_variables(&mut variables);
+        }
         let native = &task.setup.native;
         let mut order = Order {
             command: task.command.clone(),
             variables,
             needs: native.needs.commands.clone(),
-            // The mounts of sent files differ between tasks.
-            may_follow: !native.resident && native.sent.is_empty(),
+            may_follow: !native.resident && start.mount.is_none_or(Mount::is_same_for_all),
             ..Order::default()
         };
         let quota_in = |scratch: &Path, without_sockets| {
@@ -131,7 +138,6 @@ impl Starter {
         if let Some(fresh) = &self.fresh
             && let Some(last) = last
             && let Some(scratch) = last.idle_cell().map(Cell::scratch)
-            && fresh.is_like(scratch)
         {
             let quota = quota_in(scratch, fresh.watched.clone())?;
             return last.follow(&order, quota);
@@ -139,9 +145,6 @@ impl Starter {
         let mut view = View::new(dir, loan)?;
         if let Some(python) = python {
             python.show_in(&mut view);
-        }
-        if let Some(mount) = start.mount {
-            mount.watch_imports(&mut view, &mut order.variables)?;
         }
         let overlay = start.mount.map(|mount| mount.show_in(&mut view, folder));
         let overlay = overlay.transpose()?;
@@ -162,7 +165,6 @@ impl Starter {
         }
         let watched = view.watched_for_sockets();
         let quota = quota_in(view.scratch(), watched.clone())?;
-        let scratch = view.scratch().to_owned();
         let plan = Plan {
             view,
             overlay,
@@ -175,18 +177,9 @@ impl Starter {
         };
         self.fresh = Some(FreshCell {
             made: Instant::now(),
-            contents: view::contents_of(&scratch)?,
             watched,
         });
         Process::confined(plan, quota)
-    }
-}
-
-impl FreshCell {
-    /// Whether a command would notice nothing of the earlier ones in the cell with this scratch.
-    fn is_like(&self, scratch: &Path) -> bool {
-        self.made.elapsed() < CELL_AGE_MAX
-            && view::contents_of(scratch).is_ok_and(|now| now == self.contents)
     }
 }
 

@@ -138,12 +138,7 @@ impl Site {
     ) -> Result<Exit, Fault> {
         attempt.run.flags.require_wanted()?;
         self.read_row(attempt)?;
-        kept.take_if(|place| {
-            place
-                .process
-                .as_mut()
-                .is_some_and(|process| !process.is_alive())
-        });
+        kept.take_if(|place| !place.is_usable());
         let mut place = match kept.take() {
             Some(place) => place,
             None => Workplace::new(self, &attempt.task, &attempt.run.flags)?,
@@ -375,9 +370,25 @@ impl Workplace {
                             .any(|it| it.on_demand.is_some())));
             self.command == task.command && self.cards == cards && !is_stale
         } else {
-            self.job == task.job
+            self.job == task.job && (self.mount.is_none() || task.input_name.is_empty())
         };
         is_same_work && self.setup == task.setup && self.memory == task.memory
+    }
+
+    /// Whether it waits with files of another job, which could keep this task's out of the cache.
+    pub fn is_in_the_way_of(&self, task: &Task) -> bool {
+        let has_files = self.mount.is_some() && !self.setup.native.resident;
+        has_files && self.requester() == task.setup.requester && self.job != task.job
+    }
+
+    /// Whether it can run another task. Drops a cell that cannot.
+    fn is_usable(&mut self) -> bool {
+        if let Some(resident) = &mut self.process {
+            return resident.is_alive();
+        }
+        self.last.take_if(|last| !self.starter.can_follow(last));
+        // A mount lasts no longer than its cell, so that tasks see the owner's files as they are.
+        self.mount.is_none() || self.last.is_some()
     }
 
     /// When it has waited long enough for another task.
@@ -405,7 +416,7 @@ impl Workplace {
             // The requester's copy may be sound, and the checkpoints of a new run would replace it.
             Err(error) => return Err(error.into()),
         }
-        if self.process.is_none() {
+        if self.process.is_none() && self.mount.is_none() {
             self.cards.clone_from(&attempt.run.cards);
             let task = &attempt.task;
             let row = with_index(attempt.row.clone(), task.index);
@@ -508,10 +519,12 @@ impl Workplace {
         if self.setup.native.resident {
             return Some(self);
         }
-        // A top layer serves one mount only.
-        let process = self.process.take_if(|_| self.mount.is_none())?;
+        let mount = self.mount.as_ref();
+        let is_reusable = mount.is_none_or(|mount| mount.is_untouched(&self.folder));
+        let process = self.process.take_if(|_| is_reusable)?;
         let has_left_processes = process.has_pipes();
         self.last = Some(process).filter(|it| it.idle_cell().is_some());
-        (!has_left_processes && self.folder.reset().ok()?).then_some(self)
+        let is_clean = !has_left_processes && (mount.is_some() || self.folder.reset().ok()?);
+        is_clean.then_some(self)
     }
 }

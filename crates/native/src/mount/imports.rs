@@ -40,15 +40,19 @@ pub fn may_lack_modules(native: &Native) -> bool {
     !native.sends_working_folder() || listed.any(|sent| sent.software.is_none())
 }
 
-/// Lets each Python of a cell run that module.
-pub fn watch(view: &mut View, variables: &mut Variables) -> io::Result<()> {
+/// Puts that module into a cell.
+pub fn show_in(view: &mut View) -> io::Result<()> {
     let file = view.scratch().join(MODULE);
     fs::write(&file, include_str!("sitecustomize.py"))?;
     view.read(&file, Path::new(FOLDER).join(MODULE));
+    Ok(())
+}
+
+/// Lets each Python of a command run it.
+pub fn add_variable(variables: &mut Variables) {
     let mut folders = OsString::from(FOLDER);
     if let Some(others) = variables.get(SEARCH_PATH).filter(|it| !it.is_empty()) {
         folders.extend([":".as_ref(), others.as_os_str()]);
     }
     variables.insert(SEARCH_PATH.into(), folders);
-    Ok(())
 }

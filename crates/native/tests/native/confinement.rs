@@ -243,7 +243,9 @@ pub fn a_later_mount_is_never_writable() {
     assert_eq!(ended.unwrap().outcome.exit, Exit::Code(0));
 
     let line = format!("cat $ROOT/lent/disk/thesis /usr/src/thesis && {attempt}");
-    device.run(device.task(&line, Some(device.loan()))).unwrap();
+    let mut later = device.task(&line, Some(device.loan()));
+    later.job = JobId(Hash::of(b"a job with a new cell"));
+    device.run(later).unwrap();
     let unconfined = device.task("chmod 600 $ROOT/lent/disk/thesis /usr/src/thesis", None);
     device.run(unconfined).unwrap();
 }
@@ -261,7 +263,11 @@ pub fn a_link_leads_only_to_the_folder_that_was_lent() {
         let paths = loans::paths_of(&device.path("lent/data"), &device.path(link).join(""));
         loan.folders.extend(paths.unwrap());
     }
-    let run = |line| device.run(device.task(line, Some(loan.clone())));
+    let run = |line: &str| {
+        let mut task = device.task(line, Some(loan.clone()));
+        task.job = JobId(Hash::of(line.as_bytes()));
+        device.run(task)
+    };
     let both = run("cat $ROOT/atlas/table $ROOT/lent/atlas/table");
     assert_eq!(both.unwrap(), "diskdisk");
     run("touch $ROOT/atlas/table").unwrap_err();

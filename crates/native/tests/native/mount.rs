@@ -5,7 +5,7 @@ use crate::{
     sent::{Lab, shell},
 };
 use pocketmesh_native::{Blobs, Lane, Task, can_mount};
-use pocketmesh_types::{BlobId, Exit, Hash};
+use pocketmesh_types::{BlobId, Exit, Hash, JobId};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -86,6 +86,39 @@ pub fn only_what_a_task_reads_crosses_the_line_and_only_once() {
     task.setup.confinement.as_mut().unwrap().disk = 3 << 20;
     assert_eq!(lab.ben.run(task).unwrap(), shell(&lab.ana, look));
     assert!(lab.ben.runner.folders().bytes_of(lab.ana.id).unwrap() <= 3 << 20);
+}
+
+pub fn tasks_that_share_a_mount_notice_nothing_of_each_other() {
+    let lab = Lab::new("mkdir work; echo 1 | tee work/a other");
+    let task = |line: &str| {
+        let mut task = lab.task(&["work"], line);
+        task.job = JobId(Hash::of(b"one job"));
+        task
+    };
+    // Each cell has a scratch of its own. A busy device can take too long to share one.
+    let cell = || {
+        lab.ben
+            .run(task("grep ' /tmp ' /proc/self/mountinfo"))
+            .unwrap()
+    };
+    wait_until(|| cell() == cell());
+
+    let look = "ls -A work; cat work/a; stat -c %a work/a";
+    for earlier in [
+        "true",
+        "touch work/new",
+        "rm work/a",
+        "chmod 600 work/a",
+        "cat other",
+    ] {
+        let _ = lab.ben.run(task(earlier));
+        assert_eq!(
+            lab.ben.run(task(look)),
+            Ok(shell(&lab.ana, look)),
+            "{earlier}"
+        );
+        lab.ben.assert_fails(task("cat other || true"), "--send");
+    }
 }
 
 pub fn a_miss_fails_the_task_whatever_its_exit_code() {

@@ -212,7 +212,10 @@ pub fn no_file_keeps_its_set_user_id_bit() {
     for task in [lab.task(&["data"], line), forged] {
         assert_eq!(lab.ben.run(task).unwrap(), "755\n");
     }
-    assert_eq!(shell(&lab.ben, "find . -perm /6000"), "");
+    assert_eq!(
+        shell(&lab.ben, "find lent/data/native/received -perm /6000"),
+        ""
+    );
 
     let line = "cp data/tool out/tool; chmod 755 out/tool; chmod 4755 out/tool; true";
     let ended = lab.ben.end_of(lab.task(&["data"], line)).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! A blob is a sequence of bytes, named by its BLAKE3 hash. The [`Store`] keeps blobs as files,
 //! within a quota. [`serve`] and [`fetch`] exchange them over streams, in parts and from several
-//! peers at once.
+//! peers at once. Files can also be served [where they lie](InPlace).
 //!
 //! A blob becomes visible only after its hash has been verified. So whatever a peer or a crash
 //! does, a hash never yields other bytes. This crate knows neither what a blob is for nor how peers
@@ -19,12 +19,12 @@ pub use buffers::Buffer;
 pub use exchange::{
     fetch::{
         Connect, Fault, FetchError, Fetched, Options, Progress, Providers, Sharing, Wanted, fetch,
-        own_order, read,
+        fetch_all, own_order, read,
     },
     line::Line,
-    serve::{ServeError, Served, serve},
+    serve::{Content, ServeError, Served, serve},
     uplink::{Rates, Strangers, Uplink},
 };
-pub use store::{Durability, Store};
+pub use store::{Durability, HashTrees, InPlace, Store};
 pub use tree::{GROUP_BYTES, PART_BYTES, groups_of_part};
 pub use write_back::WriteBack;

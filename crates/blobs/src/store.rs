@@ -5,11 +5,13 @@
 //! `spawn_blocking`. Only one store may use a folder at a time; the lock of the data folder ensures
 //! that.
 
+mod cache;
 mod catalogue;
 mod excerpts;
 mod expected;
 mod files;
 mod hold;
+mod in_place;
 mod inspection;
 mod keeping;
 mod notes;
@@ -23,6 +25,7 @@ use catalogue::Catalogue;
 use excerpts::Excerpts;
 use files::Files;
 pub use hold::Hold;
+pub use in_place::{HashTrees, InPlace};
 pub use inspection::Inspection;
 pub use keeping::{Blob, Freed, Scrubbed};
 pub use notes::Notes;
@@ -61,6 +64,8 @@ pub struct Store(Arc<Inner>);
 struct Inner {
     files: Files,
     notes: Option<Box<dyn Notes>>,
+    /// Whether every blob is a copy, so that a damaged one is not worth keeping.
+    is_cache: bool,
     catalogue: Mutex<Catalogue>,
     /// Always locked before the catalogue.
     partials: Mutex<Partials>,
@@ -146,6 +151,13 @@ pub enum GetError {
     Io(#[from] io::Error),
 }
 
+impl From<OpenError> for io::Error {
+    fn from(error: OpenError) -> Self {
+        // Callers tell a shortage by the system's own error.
+        error.source
+    }
+}
+
 impl From<PutError> for io::Error {
     fn from(error: PutError) -> Self {
         let kind = match error {
@@ -172,11 +184,7 @@ impl Store {
     /// Opens or creates the folder, and removes files that a crash left incomplete. It evicts
     /// nothing, even beyond the quota, because the owners have not pinned their blobs yet.
     pub fn open(folder: impl AsRef<Path>, quota_bytes: u64) -> Result<Self, OpenError> {
-        let folder = folder.as_ref();
-        Self::try_open(folder, quota_bytes, None).map_err(|source| OpenError {
-            path: folder.display().to_string(),
-            source,
-        })
+        Self::open_with(folder.as_ref(), quota_bytes, None, false)
     }
 
     /// Like [`open`](Self::open), with the notes of an earlier run. Blobs noted as synced need not
@@ -186,8 +194,16 @@ impl Store {
         quota_bytes: u64,
         notes: Box<dyn Notes>,
     ) -> Result<Self, OpenError> {
-        let folder = folder.as_ref();
-        Self::try_open(folder, quota_bytes, Some(notes)).map_err(|source| OpenError {
+        Self::open_with(folder.as_ref(), quota_bytes, Some(notes), false)
+    }
+
+    fn open_with(
+        folder: &Path,
+        quota_bytes: u64,
+        notes: Option<Box<dyn Notes>>,
+        is_cache: bool,
+    ) -> Result<Self, OpenError> {
+        Self::try_open(folder, quota_bytes, notes, is_cache).map_err(|source| OpenError {
             path: folder.display().to_string(),
             source,
         })
@@ -197,6 +213,7 @@ impl Store {
         folder: &Path,
         quota_bytes: u64,
         notes: Option<Box<dyn Notes>>,
+        is_cache: bool,
     ) -> io::Result<Self> {
         let files = Files::open(folder)?;
         let mut catalogue = Catalogue::new(quota_bytes);
@@ -209,6 +226,7 @@ impl Store {
         let store = Self(Arc::new(Inner {
             files,
             notes,
+            is_cache,
             catalogue: Mutex::new(catalogue),
             partials: Mutex::default(),
             excerpts: Mutex::default(),
@@ -412,7 +430,12 @@ impl Store {
     fn quarantine(&self, id: BlobId) -> GetError {
         let mut catalogue = self.catalogue();
         catalogue.remove(id);
-        match self.0.files.quarantine(id, catalogue.is_pinned(id)) {
+        let moved = if self.0.is_cache {
+            self.remove_file(id)
+        } else {
+            self.0.files.quarantine(id, catalogue.is_pinned(id))
+        };
+        match moved {
             Ok(()) => {
                 tracing::warn!("a blob does not match its hash: {}", self.fate_of(id));
                 GetError::Missing(id)

@@ -14,12 +14,15 @@ use bao_tree::{
         self, Hash as Blake3, Hasher,
         hazmat::{HasherExt, Mode, merge_subtrees_non_root, merge_subtrees_root},
     },
-    io::sync::ReadAt,
+    io::{outboard::PostOrderMemOutboard, sync::ReadAt},
     iter::BaoChunk,
 };
 pub use builder::Builder;
 use pocketmesh_types::BlobId;
-use std::{io, ops::Range};
+use std::{
+    io::{self, Read},
+    ops::Range,
+};
 
 /// The smallest unit that can be verified alone.
 pub const GROUP_BYTES: u64 = 16 << 10;
@@ -112,6 +115,26 @@ pub fn encode(
 ) -> Result<(), EncodeError> {
     encode_unverified(len, groups, data, outboard, encoded)?;
     check(id, len, groups, encoded, &mut ()).map_err(EncodeError::Mismatch)
+}
+
+/// Like [`encode`], for a blob of one part, whose tree is computed from its data. `None` if that is
+/// not the blob's.
+pub fn encode_small(
+    id: BlobId,
+    len: u64,
+    groups: &Range<u32>,
+    data: impl Read,
+    buffers: &Buffers,
+) -> io::Result<Option<Buffer>> {
+    let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
+    data.take(len).read_to_end(&mut bytes)?;
+    let outboard = PostOrderMemOutboard::create(&bytes, group_size());
+    if outboard.root != hash_of(id) {
+        return Ok(None);
+    }
+    let mut encoded = buffers.take(encoded_bytes(len, groups));
+    encode_unverified(len, groups, &bytes[..], &outboard.data[..], &mut encoded)?;
+    Ok(Some(encoded))
 }
 
 /// Like [`encode`], for data that is known to be right.

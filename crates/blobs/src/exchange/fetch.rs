@@ -4,6 +4,7 @@
 //! next. Every group is verified and stored as it arrives, so an interrupted fetch continues where
 //! it stopped.
 
+mod all;
 mod client;
 mod fault;
 mod length;
@@ -22,6 +23,7 @@ use crate::{
     store::PutError,
     tree::{self, GROUP_BYTES, PART_GROUPS},
 };
+pub use all::fetch_all;
 use client::Subject;
 pub use fault::{Fault, FetchError};
 use futures::io::{AsyncRead, AsyncWrite};

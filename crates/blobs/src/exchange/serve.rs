@@ -5,7 +5,7 @@ use super::{
     frames::{Answer, Mode, REQUEST_BYTES, Request},
     uplink::{Recipient, Uplink},
 };
-use crate::{Store, offload::blocking, store::response::Response, tree::PART_GROUPS};
+use crate::{InPlace, Store, offload::blocking, store::response::Response, tree::PART_GROUPS};
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
 use pocketmesh_io::Activity;
 use pocketmesh_types::{BlobId, PeerId};
@@ -14,6 +14,45 @@ use std::{io, sync::Arc, time::Duration};
 /// A stream without requests holds one of a few places, so it ends sooner than a stalled one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 const PACKET_BYTES: usize = 1200;
+
+/// The blobs that are served on a stream.
+#[derive(Debug, Clone)]
+pub enum Content {
+    Stored(Store),
+    InPlace(InPlace),
+}
+
+impl From<&Store> for Content {
+    fn from(store: &Store) -> Self {
+        Self::Stored(store.clone())
+    }
+}
+
+impl Content {
+    fn len(&self, id: BlobId) -> Option<u64> {
+        match self {
+            Self::Stored(store) => store.len(id),
+            Self::InPlace(files) => files.len(id),
+        }
+    }
+
+    /// Blocks.
+    fn respond(&self, request: Request) -> io::Result<Response> {
+        let Request {
+            id,
+            max_bytes,
+            selection,
+            mode,
+        } = request;
+        match self {
+            Self::Stored(store) if mode == Mode::Direct => {
+                store.respond_to_waiting(id, max_bytes, selection)
+            }
+            Self::Stored(store) => store.respond(id, max_bytes, selection),
+            Self::InPlace(files) => files.respond(id, max_bytes, selection),
+        }
+    }
+}
 
 /// What was sent over a stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,14 +87,14 @@ pub enum ServeError {
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = bool>>(
     stream: &mut S,
     peer: PeerId,
-    store: &Store,
+    content: impl Into<Content>,
     uplink: &Uplink,
     authorise: impl Fn(BlobId) -> F,
     patience: Duration,
 ) -> Result<Served, ServeError> {
     let server = Server {
         peer,
-        store,
+        content: content.into(),
         uplink,
         recipient: uplink.recipient(peer),
         authorise,
@@ -79,7 +118,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = bool>>(
 /// The server of one stream.
 struct Server<'a, A> {
     peer: PeerId,
-    store: &'a Store,
+    content: Content,
     uplink: &'a Uplink,
     recipient: Arc<Recipient>,
     authorise: A,
@@ -139,7 +178,7 @@ impl<A: Fn(BlobId) -> F, F: Future<Output = bool>> Server<'_, A> {
             return Ok(Response::NotHere);
         }
         if mode != Mode::Plain
-            && let Some(len) = self.store.len(id).filter(|&len| len <= max_bytes)
+            && let Some(len) = self.content.len(id).filter(|&len| len <= max_bytes)
             && let Some(groups) = selection.groups(len)
         {
             let part = groups.start / PART_GROUPS;
@@ -148,12 +187,8 @@ impl<A: Fn(BlobId) -> F, F: Future<Output = bool>> Server<'_, A> {
                 return Ok(Response::Elsewhere { len, peer });
             }
         }
-        let store = self.store.clone();
-        blocking(move || match mode {
-            Mode::Direct => store.respond_to_waiting(id, max_bytes, selection),
-            Mode::Plain | Mode::Referable => store.respond(id, max_bytes, selection),
-        })
-        .await?
+        let content = self.content.clone();
+        blocking(move || content.respond(request)).await?
     }
 
     /// Sends one answer, and returns the length of its body.

@@ -56,7 +56,15 @@ pub struct Strangers {
 
 /// The shared upload capacity. Clones share it.
 #[derive(Debug, Clone)]
-pub struct Uplink(Arc<Inner>);
+pub struct Uplink(Arc<Inner>, Audience);
+
+/// To whom a clone of an uplink sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Audience {
+    Anybody,
+    /// Peers that the caller has admitted. None is a stranger, and none uses up a promise.
+    Admitted,
+}
 
 #[derive(Debug)]
 struct Inner {
@@ -203,7 +211,7 @@ impl Uplink {
 
     fn with(rates: Rates, strangers: Option<Budget>) -> Self {
         let total = rates.total.map(Bucket::new);
-        Self(Arc::new(Inner {
+        let inner = Inner {
             rates,
             total,
             strangers,
@@ -211,7 +219,15 @@ impl Uplink {
             handed_out: Mutex::new(LruCache::new(HANDED_OUT_MAX)),
             activity: Activity::default(),
             watched: Mutex::new(LruCache::new(WATCHED_MAX)),
-        }))
+        };
+        Self(Arc::new(inner), Audience::Anybody)
+    }
+
+    /// The same uplink for peers that the caller admits by rules of its own. The rates apply to
+    /// them, but not the limits for strangers.
+    #[must_use]
+    pub fn for_admitted(&self) -> Self {
+        Self(Arc::clone(&self.0), Audience::Admitted)
     }
 
     /// Promises a peer the `bytes` of blobs that we have named to it. The limits for strangers do
@@ -322,8 +338,7 @@ impl Uplink {
 
     /// Waits until bytes of another protocol may be sent to a peer that is no stranger.
     pub async fn take_for(&self, peer: PeerId, bytes: usize) {
-        self.promise(peer, bytes as u64);
-        self.take(&self.recipient(peer), bytes).await;
+        self.for_admitted().take(&self.recipient(peer), bytes).await;
     }
 
     /// Waits until `bytes` may be sent to this peer, and counts them.
@@ -334,7 +349,7 @@ impl Uplink {
             .0
             .strangers
             .as_ref()
-            .filter(|_| !recipient.use_promise(bytes));
+            .filter(|_| self.1 == Audience::Anybody && !recipient.use_promise(bytes));
         if strangers.is_some() || self.0.total.is_some() || recipient.bucket.is_some() {
             // Only one stream of each peer queues for the common bucket, so more streams do not
             // mean a larger share.

@@ -34,6 +34,10 @@ impl Hold {
         }
     }
 
+    pub fn contains(&self, id: BlobId) -> bool {
+        self.blobs().contains(&id)
+    }
+
     /// Releases the blobs for which `is_needed` is false.
     pub fn retain(&self, is_needed: impl Fn(BlobId) -> bool) {
         for id in self.blobs().extract_if(.., |&id| !is_needed(id)) {

@@ -5,7 +5,7 @@ use super::{
     catalogue::{Entry, quota_cost},
     partial::Partial,
 };
-use pocketmesh_types::{BlobId, limits};
+use pocketmesh_types::BlobId;
 use std::{
     collections::BTreeMap,
     io,
@@ -195,12 +195,9 @@ impl Store {
     /// permits.
     pub(super) fn load_partials(&self) -> io::Result<()> {
         let mut partials = self.partials();
+        let quota_bytes = self.usage().quota_bytes;
         for (age, id) in (0_u64..).zip(self.0.files.list_partial()?) {
-            let opened = Partial::open(
-                &self.0.files.partial_path(id),
-                id,
-                limits::SHARED_FILE_BYTES_MAX,
-            );
+            let opened = Partial::open(&self.0.files.partial_path(id), id, quota_bytes);
             let fits = |len| !self.catalogue().would_exceed(quota_cost(len));
             match opened {
                 Ok(Some(partial))

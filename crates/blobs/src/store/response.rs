@@ -5,7 +5,6 @@ use crate::{
     buffers::Buffer,
     tree::{self, Builder},
 };
-use bao_tree::io::outboard::PostOrderMemOutboard;
 use pocketmesh_types::{BlobId, Output, PeerId};
 use std::{
     fs::File,
@@ -47,6 +46,18 @@ pub enum Response {
         peer: PeerId,
     },
     NotHere,
+}
+
+impl Response {
+    /// Says that all parts of a blob are here.
+    pub fn whole(len: u64) -> Self {
+        let count = tree::parts_of(len);
+        let mut parts = vec![0xff; count.div_ceil(8) as usize];
+        if let (Some(last), 1..) = (parts.last_mut(), count % 8) {
+            *last = (1 << (count % 8)) - 1;
+        }
+        Self::Held { len, parts }
+    }
 }
 
 impl Selection {
@@ -107,10 +118,7 @@ impl Store {
             return Ok(Response::TooLong(len));
         }
         let Some(groups) = selection.groups(len) else {
-            return Ok(Response::Held {
-                len,
-                parts: all_parts(len),
-            });
+            return Ok(Response::whole(len));
         };
         let given = if let Some(excerpt) = excerpt {
             self.encode_excerpt(id, &excerpt, &groups)
@@ -174,25 +182,10 @@ impl Store {
     fn encode_small(&self, id: BlobId, len: u64, groups: &Range<u32>) -> Result<Buffer, GetError> {
         self.record_use(id);
         let (file, len) = self.open_named(id, len)?;
-        let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
-        file.take(len).read_to_end(&mut bytes)?;
-        let outboard = PostOrderMemOutboard::create(&bytes, tree::group_size());
-        if outboard.root.as_bytes() != id.as_bytes() {
-            return Err(self.quarantine(id));
-        }
+        let encoded = tree::encode_small(id, len, groups, &file, self.buffers())?;
+        let encoded = encoded.ok_or_else(|| self.quarantine(id))?;
         self.catalogue().mark_checked(id, self.0.files.modified(id));
-        let mut encoded = self.buffers().take(tree::encoded_bytes(len, groups));
-        match tree::encode(
-            id,
-            len,
-            groups,
-            &bytes[..],
-            &outboard.data[..],
-            &mut encoded,
-        ) {
-            Ok(()) => Ok(encoded),
-            Err(_) => Err(self.quarantine(id)),
-        }
+        Ok(encoded)
     }
 
     /// Encodes groups of a blob whose tree is stored.
@@ -280,13 +273,4 @@ impl Drop for IncomingTree<'_> {
 
 fn warn_without_tree(error: &io::Error) {
     tracing::warn!(%error, "failed to write the tree of a blob");
-}
-
-fn all_parts(len: u64) -> Vec<u8> {
-    let parts = tree::parts_of(len);
-    let mut bits = vec![0xff; parts.div_ceil(8) as usize];
-    if let (Some(last), 1..) = (bits.last_mut(), parts % 8) {
-        *last = (1 << (parts % 8)) - 1;
-    }
-    bits
 }

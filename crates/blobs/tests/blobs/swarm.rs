@@ -8,9 +8,9 @@ use crate::{
 use futures::{AsyncReadExt, AsyncWriteExt, future::BoxFuture};
 use pocketmesh_blobs::{
     Connect, FetchError, Fetched, Line, Options, Progress, Providers, Rates, Sharing, Store,
-    Uplink, Wanted, fetch, serve,
+    Uplink, Wanted, fetch, fetch_all, serve,
 };
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, Output, PeerId};
 use std::{
     collections::BTreeMap,
     future::Future,
@@ -224,6 +224,21 @@ impl Peer {
             ..vec![peer_id(1)].into()
         };
         self.fetch_from(wanted, providers, Options::default())
+    }
+
+    /// The same for many blobs.
+    pub async fn fetch_all(&self, blobs: &[Output], sharing: Sharing) -> Result<(), FetchError> {
+        let (store, dialler) = (&self.store, &self.dialler);
+        let options = Options::default();
+        fetch_all(
+            store,
+            dialler,
+            blobs.into(),
+            peer_id(1),
+            Some(sharing),
+            options,
+        )
+        .await
     }
 
     fn fetch_from(&self, wanted: Wanted, providers: Providers, options: Options) -> Fetching {

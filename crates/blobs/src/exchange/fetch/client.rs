@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use pocketmesh_io::Activity;
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, Output, PeerId};
 use std::io;
 
 /// The answer of a provider. The length in it matches the one wanted, or the bound if the length is
@@ -40,7 +40,8 @@ pub struct Subject {
 #[derive(Debug)]
 pub struct Client<S> {
     stream: S,
-    subject: Subject,
+    /// The blob of the next request, and of the next answer.
+    pub subject: Subject,
     options: Options,
     line: Line,
     buffers: Buffers,
@@ -81,8 +82,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
             selection,
             mode,
         };
+        self.write(&request.encode()).await
+    }
+
+    /// Requests the same of several blobs, in one write.
+    pub async fn request_each(
+        &mut self,
+        blobs: &[Output],
+        selection: Selection,
+        mode: Mode,
+    ) -> Result<(), Fault> {
+        let request = |blob: &Output| Request {
+            id: blob.id,
+            max_bytes: blob.len,
+            selection,
+            mode,
+        };
+        let bytes = Vec::from_iter(blobs.iter().flat_map(|blob| request(blob).encode()));
+        self.write(&bytes).await
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         let writing = async {
-            self.stream.write_all(&request.encode()).await?;
+            self.stream.write_all(bytes).await?;
             self.stream.flush().await
         };
         outcome(self.line.while_moving(self.options.patience, writing).await)

@@ -76,7 +76,19 @@ impl Sharing {
             .map(Record::rate)
     }
 
-    fn unreliable(&self) -> BTreeSet<PeerId> {
+    pub(super) fn on_received(&self, peer: PeerId, bytes: usize, span: Duration) {
+        let mut peers = lock(&self.peers);
+        let record = peers.entry(peer).or_default();
+        record.bytes += bytes as u64;
+        record.span += span;
+    }
+
+    pub(super) fn on_failed(&self, peer: PeerId) {
+        lock(&self.peers).entry(peer).or_default().has_failed = true;
+    }
+
+    /// The peers that are of no use as takers.
+    pub(super) fn unreliable(&self) -> BTreeSet<PeerId> {
         let rate_min = self.source_rate().unwrap_or(0.0) / FAR_SLOWER;
         let peers = lock(&self.peers);
         let bad = peers.iter().filter(|(_, record)| {
@@ -195,10 +207,7 @@ impl Share {
     }
 
     pub fn on_received(&self, peer: PeerId, bytes: usize, span: Duration) {
-        let mut peers = lock(&self.sharing.peers);
-        let record = peers.entry(peer).or_default();
-        record.bytes += bytes as u64;
-        record.span += span;
+        self.sharing.on_received(peer, bytes, span);
     }
 
     pub fn on_stored(&mut self, part: u32) {
@@ -216,10 +225,7 @@ impl Share {
     pub fn on_failed(&mut self, peer: PeerId) {
         if self.takers.contains(&peer) {
             tracing::debug!(%peer, "a taker has failed");
-            lock(&self.sharing.peers)
-                .entry(peer)
-                .or_default()
-                .has_failed = true;
+            self.sharing.on_failed(peer);
             self.on_refused(peer);
         }
     }

@@ -1,26 +1,25 @@
 //! The files and folders that a requester sends with its tasks. specs/protocol/sent.md.
 //!
-//! They never enter the blob store: the requester serves them from where they are, and a worker
-//! keeps them as plain files, which all trees that need them share.
+//! They are blobs, but never enter the daemon's own store: the requester serves them from where they
+//! are, and a worker has a store for each requester, whose files all trees that need them share.
 //!
 //! | file | owns |
 //! | --- | --- |
 //! | `index`, `hashes` | the lists of what the requester has at the named paths |
 //! | `layout` | the folders and links that lead to those paths |
-//! | `exchange`, `serving`, `fetching` | the messages, and both ends of a transfer |
+//! | `exchange`, `transfer` | the messages, and who gets which blobs on a stream |
 //! | `grant`, `source` | both ends of the questions of a running task |
 //! | `cache`, `pieces` | what a worker keeps for one requester, within its limit |
 
 mod cache;
 mod exchange;
-mod fetching;
 mod grant;
 mod hashes;
 mod index;
 pub(crate) mod layout;
 mod pieces;
-mod serving;
 mod source;
+mod transfer;
 
 pub use exchange::{Connection, PROTOCOL, Peers};
 pub use index::PLATFORM;
@@ -38,13 +37,13 @@ use cache::{Cache, Part};
 use grant::Grant;
 use hashes::Hashes;
 use parking_lot::Mutex;
+use pocketmesh_blobs::InPlace;
 use pocketmesh_types::{
     BlobId, Folder, Hash, JobId, Native, PeerId, Sent,
     folder::{Entry, is_within},
     limits,
     placeholder::{Row, fill_columns},
 };
-use serving::Askers;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
@@ -63,6 +62,8 @@ const LISTS: &str = "native/sent";
 pub(crate) const CACHES: &str = "native/received";
 /// How long a list stays that no job names. Its job may be about to be submitted.
 const UNUSED_LIST_LIFE: Duration = Duration::from_secs(3600);
+/// The same for the hash tree of a file. Without it, the next job has to read the file again.
+const UNUSED_HASH_TREE_LIFE: Duration = Duration::from_hours(7 * 24);
 
 /// The jobs for which a worker has a lease. The daemon removes each as soon as that ends.
 pub type Leases = Mutex<BTreeMap<JobId, Native>>;
@@ -82,7 +83,7 @@ pub(crate) struct Provided {
     pub source: Option<Source>,
 }
 
-/// What this device sends, and what it has received. All methods block.
+/// What this device sends, and what it has received. All methods but [`Self::serve`] block.
 pub struct Folders {
     dir: PathBuf,
     me: PeerId,
@@ -91,7 +92,8 @@ pub struct Folders {
     hashes: Hashes,
     /// The misses that workers have been told of, for each layout.
     misses: Mutex<BTreeMap<BlobId, BTreeSet<Hash>>>,
-    askers: Mutex<Askers>,
+    /// The files of each list that a worker has asked for.
+    offered: Mutex<BTreeMap<BlobId, InPlace>>,
     caches: Mutex<BTreeMap<PeerId, Arc<Cache>>>,
     /// The list that was read last. All tasks of a table share one.
     last_list: Mutex<Option<(PathBuf, Arc<Folder>)>>,
@@ -114,8 +116,8 @@ impl Folders {
             peers,
             is_data_folder,
             misses: Mutex::default(),
-            hashes: Hashes::new(dir.join(crate::FOLDER).join("hashes")),
-            askers: Mutex::default(),
+            hashes: Hashes::new(&dir.join(crate::FOLDER)),
+            offered: Mutex::default(),
             caches: Mutex::default(),
             last_list: Mutex::default(),
             keep_free: AtomicU64::default(),
@@ -156,6 +158,8 @@ impl Folders {
         self.misses
             .lock()
             .retain(|layout, _| named.contains(layout));
+        self.offered.lock().retain(|list, _| named.contains(list));
+        self.hashes.trees.remove_unused(UNUSED_HASH_TREE_LIFE)?;
         if named.is_empty() {
             self.cache(self.me).clear()?;
         }

@@ -195,7 +195,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: NATIVE,
-        may_import: &[TYPES, WIRE, LEDGER, IO, INPUTS],
+        may_import: &[TYPES, WIRE, LEDGER, IO, INPUTS, BLOBS],
         why: WHY_IO,
     },
     Rule {

@@ -2,17 +2,14 @@
 //!
 //! | folder | has |
 //! | --- | --- |
-//! | `files` | each file and each list once, named by its hash |
-//! | `partial` | those that are arriving, or whose transfer has broken off |
+//! | `blobs` | a store with each file and each list once |
 //! | `pieces` | parts of the files that tasks have fetched on demand |
-//! | `trees` | what tasks are shown: hard links to the files. No start relies on an earlier one |
+//! | `trees` | what tasks are shown: hard links to the blobs. No start relies on an earlier one |
 
 use super::{
     Folders,
-    exchange::Hello,
-    fetching::{Fetch, Missing},
-    hashes,
     pieces::Pieces,
+    transfer::{Missing, no_room},
 };
 use crate::{
     files::{self, BLOCK_BYTES, Temporary},
@@ -21,7 +18,10 @@ use crate::{
     workplace::Run,
 };
 use parking_lot::{Mutex, MutexGuard};
-use pocketmesh_io::files::sync_all_of;
+use pocketmesh_blobs::{
+    Store,
+    store::{GetError, Hold},
+};
 use pocketmesh_types::{
     BlobId, Folder, Output, PeerId,
     folder::{Entry, File},
@@ -34,21 +34,18 @@ use std::{
     io,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
     thread,
     time::UNIX_EPOCH,
 };
 
-const FILES: &str = "files";
-const PARTIAL: &str = "partial";
+const BLOBS: &str = "blobs";
 const PIECES: &str = "pieces";
 const TREES: &str = "trees";
 /// The trees that stay although no task uses them.
 const IDLE_TREES_MAX: usize = 32;
 /// A file up to this size is copied to show another time, on which Python's bytecode depends.
 const COPIED_BYTES_MAX: u64 = 1 << 20;
-/// More files are synced together with their whole file system.
-const SYNCED_SINGLY_MAX: usize = 32;
 /// The owner of a task is told why it does not start if so many bytes have to come first.
 const NOTED_BYTES_MIN: u64 = 64 << 20;
 
@@ -63,27 +60,24 @@ pub struct Part {
 pub struct Cache {
     root: PathBuf,
     requester: PeerId,
-    /// Held while files are added or removed. It says whether the folders have been prepared.
-    turn: Mutex<bool>,
+    /// Held while files are added or removed.
+    turn: Mutex<()>,
+    /// `None` until it is needed.
+    store: Mutex<Option<Store>>,
     /// The one that was used last is at the end.
     trees: Mutex<Vec<Tree>>,
-    arriving: Mutex<Option<Arriving>>,
+    /// The blobs of those trees and of the one that is being made, each with its list.
+    holds: Mutex<Vec<(BlobId, Weak<Hold>)>>,
     pub pieces: Pieces,
 }
 
 struct Tree {
     part: Part,
     folder: Arc<Temporary>,
-    /// What it takes besides the files of the cache.
+    /// What it takes besides the blobs.
     bytes: u64,
-}
-
-/// The transfer that is under way.
-struct Arriving {
-    list: BlobId,
-    turn: u64,
-    /// `None` until the list is read.
-    files: Option<BTreeSet<BlobId>>,
+    /// Evicting a blob frees nothing while a tree has a link to it.
+    _hold: Arc<Hold>,
 }
 
 /// What it takes to make a tree.
@@ -91,8 +85,11 @@ struct Arriving {
 struct Plan<'a> {
     /// By their places in the tree, each with its place in the list.
     entries: BTreeMap<String, (&'a String, &'a Entry)>,
-    contents: BTreeSet<BlobId>,
-    missing: Vec<Missing>,
+    /// The mode and the time that a link to each blob will show.
+    originals: BTreeMap<BlobId, File>,
+    /// The blobs that have yet to get those.
+    unlinked: Vec<BlobId>,
+    missing: Vec<Missing<'a>>,
     /// The bytes of folders, links and copies.
     own_bytes: u64,
 }
@@ -104,19 +101,16 @@ impl Cache {
             root,
             requester,
             turn: Mutex::default(),
+            store: Mutex::default(),
             trees: Mutex::default(),
-            arriving: Mutex::default(),
+            holds: Mutex::default(),
         }
-    }
-
-    pub fn requester(&self) -> PeerId {
-        self.requester
     }
 
     /// A tree for each part, all within `limit` bytes. Each stays while the caller holds it.
     pub fn provide(
         &self,
-        folders: &Folders,
+        folders: &Arc<Folders>,
         parts: &[Part],
         limit: u64,
         run: &Run,
@@ -126,17 +120,20 @@ impl Cache {
         }
         // One turn covers all parts, so that no two tasks wait for each other's room.
         let _turn = self.take_turn(&run.flags)?;
+        let store = &self.store()?;
         let mut trees = Vec::new();
         for part in parts {
             let room = Room {
                 folders,
+                store,
                 limit,
                 held: trees.len(),
                 run,
             };
-            let tree = self.reuse(part).map_or_else(|| self.make(part, &room), Ok);
-            *self.arriving.lock() = None;
-            trees.push(tree?);
+            trees.push(
+                self.reuse(part)
+                    .map_or_else(|| self.make(part, &room), Ok)?,
+            );
         }
         Ok(trees)
     }
@@ -144,28 +141,32 @@ impl Cache {
     /// A list, without its files.
     pub fn provide_list(
         &self,
-        folders: &Folders,
+        folders: &Arc<Folders>,
         list: Output,
         limit: u64,
         run: &Run,
     ) -> Result<Arc<Folder>, Fault> {
-        if let Ok(list) = folders.read_list(&self.place_of(list.id)) {
+        if let Ok(path) = self.store()?.path_of(list.id)
+            && let Ok(list) = folders.read_list(&path)
+        {
             return Ok(list);
         }
         let _turn = self.take_turn(&run.flags)?;
         let room = Room {
             folders,
+            store: &self.store()?,
             limit,
             held: 0,
             run,
         };
-        self.list(list, &mut Fetch::new(folders, self, list.id, run), &room)
+        self.list(list, &room)
     }
 
     /// Removes everything.
     pub fn remove(&self) -> io::Result<()> {
-        let mut is_prepared = self.turn.lock();
-        *is_prepared = false;
+        let _turn = self.turn.lock();
+        let mut store = self.store.lock();
+        *store = None;
         self.trees.lock().clear();
         self.pieces.clear()?;
         files::remove(&self.root)
@@ -173,78 +174,45 @@ impl Cache {
 
     /// Removes all that no task uses, unless a task is getting files.
     pub fn clear(&self) -> io::Result<()> {
-        let Some(is_prepared) = self.turn.try_lock() else {
-            return Ok(());
-        };
-        if !*is_prepared {
-            files::remove(&self.root.join(TREES))?;
+        if let Some(_turn) = self.turn.try_lock()
+            && let Some(store) = self.existing_store()?
+        {
+            self.evict(&store, || Ok(u64::MAX))?;
         }
-        self.evict(u64::MAX, &BTreeSet::new())
+        Ok(())
     }
 
-    pub fn place_of(&self, file: BlobId) -> PathBuf {
-        self.root.join(FILES).join(file.to_string())
+    pub fn store_if_open(&self) -> Option<Store> {
+        self.store.lock().clone()
     }
 
-    pub fn partial(&self, file: BlobId) -> PathBuf {
-        self.root.join(PARTIAL).join(file.to_string())
+    /// Whether a worker that knows this list may have a blob.
+    pub fn passes_on(&self, list: BlobId, blob: BlobId) -> bool {
+        let holds = self.holds.lock();
+        let mut of_list = holds.iter().filter(|(other, _)| *other == list);
+        of_list.any(|(_, hold)| hold.upgrade().is_some_and(|hold| hold.contains(blob)))
     }
 
-    /// Opens a file, or as much of it as has arrived. In this order, no move can hide it.
-    pub fn open(&self, file: BlobId) -> Option<fs::File> {
-        let partial = fs::File::open(self.partial(file));
-        partial
-            .or_else(|_| fs::File::open(self.place_of(file)))
-            .ok()
+    fn store(&self) -> io::Result<Store> {
+        self.open(&mut self.store.lock())
     }
 
-    /// Whether this asker may wait for a file, because it is on its way here.
-    pub fn will_get(&self, asker: Hello, file: BlobId) -> bool {
-        self.arriving.lock().as_ref().is_some_and(|arriving| {
-            let is_named = arriving.files.as_ref().is_none_or(|it| it.contains(&file));
-            arriving.list == asker.list && Some(arriving.turn) < asker.turn && is_named
-        })
+    /// Creates no folder: that would count as a borrower's data.
+    fn existing_store(&self) -> io::Result<Option<Store>> {
+        let mut store = self.store.lock();
+        self.root
+            .exists()
+            .then(|| self.open(&mut store))
+            .transpose()
     }
 
-    /// The transfer that is under way is about these files.
-    pub fn expect(&self, files: impl Iterator<Item = BlobId>) {
-        if let Some(arriving) = &mut *self.arriving.lock() {
-            arriving.files = Some(files.collect());
+    fn open(&self, store: &mut Option<Store>) -> io::Result<Store> {
+        if let Some(store) = store {
+            return Ok(store.clone());
         }
-    }
-
-    /// The owner has given that transfer a turn.
-    pub fn set_turn(&self, turn: u64) {
-        if let Some(arriving) = &mut *self.arriving.lock() {
-            arriving.turn = turn;
-        }
-    }
-
-    /// Makes the partial files with the right hash files of the cache. Returns the others.
-    pub fn admit(&self, files: Vec<Missing>, flags: &Flags) -> Result<Vec<Missing>, Fault> {
-        let mut whole = Vec::new();
-        let mut wrong = Vec::new();
-        let are_few = files.len() <= SYNCED_SINGLY_MAX;
-        for (path, file) in files {
-            flags.require_wanted()?;
-            let mut partial = fs::File::open(self.partial(file.content.id))?;
-            if hashes::content_of(&mut partial)? == file.content {
-                set_attributes(&partial, &file)?;
-                are_few.then(|| partial.sync_all()).transpose()?;
-                whole.push(file.content.id);
-            } else {
-                fs::remove_file(self.partial(file.content.id))?;
-                wrong.push((path, file));
-            }
-        }
-        // No name may outlast a power cut without its bytes.
-        if !are_few {
-            sync_all_of(&self.root)?;
-        }
-        for file in whole {
-            fs::rename(self.partial(file), self.place_of(file))?;
-        }
-        Ok(wrong)
+        files::remove(&self.root.join(TREES))?;
+        let opened = Store::open_cache(&self.root.join(BLOBS))?;
+        Ok(store.insert(opened).clone())
     }
 
     fn reuse(&self, part: &Part) -> Option<Arc<Temporary>> {
@@ -254,50 +222,39 @@ impl Cache {
         trees.last().map(|tree| Arc::clone(&tree.folder))
     }
 
-    fn take_turn(&self, flags: &Flags) -> Result<MutexGuard<'_, bool>, Fault> {
+    fn take_turn(&self, flags: &Flags) -> Result<MutexGuard<'_, ()>, Fault> {
         loop {
-            let taken = self.turn.try_lock_for(TICK);
+            let turn = self.turn.try_lock_for(TICK);
             flags.require_wanted()?;
-            let Some(mut is_prepared) = taken else {
-                continue;
-            };
-            if !*is_prepared {
-                files::remove(&self.root.join(TREES))?;
-                for name in [FILES, PARTIAL, TREES] {
-                    fs::create_dir_all(self.root.join(name))?;
-                }
-                *is_prepared = true;
+            if let Some(turn) = turn {
+                return Ok(turn);
             }
-            return Ok(is_prepared);
         }
     }
 
     fn make(&self, part: &Part, room: &Room<'_>) -> Result<Arc<Temporary>, Fault> {
-        *self.arriving.lock() = Some(Arriving {
-            list: part.list.id,
-            turn: 0,
-            files: None,
-        });
-        let mut fetch = Fetch::new(room.folders, self, part.list.id, room.run);
-        let list = self.list(part.list, &mut fetch, room)?;
-        let mut plan = self.plan(&list, part);
-        let bytes = plan.missing.iter().map(|(_, file)| self.lacking(file));
+        let Room { store, run, .. } = *room;
+        let list = self.list(part.list, room)?;
+        let plan = Plan::new(&list, part, store, &run.flags)?;
+        let hold = self.hold(store, part.list.id, plan.originals.keys());
+        let bytes = plan
+            .missing
+            .iter()
+            .map(|(_, blob)| store.bytes_lacking(*blob));
         let bytes = bytes.fold(0, u64::saturating_add);
-        self.make_room(bytes.saturating_add(plan.own_bytes), &plan.contents, room)?;
+        self.make_room(bytes.saturating_add(plan.own_bytes), room)?;
         if bytes >= NOTED_BYTES_MIN {
-            room.run
-                .live
+            run.live
                 .note(format!("receiving {} MiB of sent files", bytes >> 20));
         }
-        fetch.get(std::mem::take(&mut plan.missing))?;
+        self.receive(part.list.id, &plan.missing, room)?;
         let folder = Arc::new(Temporary::new_in(&self.root.join(TREES))?);
-        for (path, (_, entry)) in &plan.entries {
-            self.add(folder.path(), path.as_ref(), entry)?;
-        }
+        plan.build(folder.path(), store)?;
         self.trees.lock().push(Tree {
             part: part.clone(),
             folder: Arc::clone(&folder),
             bytes: plan.own_bytes,
+            _hold: hold,
         });
         let kept = IDLE_TREES_MAX + self.trees_in_use();
         let surplus = self.trees.lock().len().saturating_sub(kept);
@@ -307,12 +264,22 @@ impl Cache {
         Ok(folder)
     }
 
-    fn list(
+    /// Keeps a list and some of its blobs, and lets other workers have them meanwhile.
+    fn hold<'a>(
         &self,
-        list: Output,
-        fetch: &mut Fetch<'_>,
-        room: &Room<'_>,
-    ) -> Result<Arc<Folder>, Fault> {
+        store: &Store,
+        list: BlobId,
+        blobs: impl Iterator<Item = &'a BlobId>,
+    ) -> Arc<Hold> {
+        let hold = Arc::new(Hold::new(store));
+        blobs.copied().chain([list]).for_each(|id| hold.add(id));
+        let mut holds = self.holds.lock();
+        holds.retain(|(_, hold)| hold.strong_count() > 0);
+        holds.push((list, Arc::downgrade(&hold)));
+        hold
+    }
+
+    fn list(&self, list: Output, room: &Room<'_>) -> Result<Arc<Folder>, Fault> {
         let invalid = |why| {
             Fault::Task(
                 FAILED,
@@ -322,109 +289,120 @@ impl Cache {
         if !(1..=limits::FOLDER_LIST_BYTES_MAX).contains(&list.len) {
             return Err(invalid("it is empty, or too long".into()));
         }
-        let place = self.place_of(list.id);
-        if !place.exists() {
-            self.make_room(list.len, &BTreeSet::new(), room)?;
-            let file = File {
-                content: list,
-                ..File::default()
-            };
-            fetch.get(vec![(String::new(), file)])?;
+        let store = room.store;
+        if path_if_stored(store, list.id)?.is_none() {
+            let hold = Hold::new(store);
+            hold.add(list.id);
+            self.make_room(store.bytes_lacking(list), room)?;
+            self.receive(list.id, &[("", list)], room)?;
         }
-        room.folders
-            .read_list(&place)
-            .map_err(|error| invalid(error.to_string()))
+        let path = store.path_of(list.id).map_err(io::Error::from)?;
+        let list = room.folders.read_list(&path);
+        list.map_err(|error| invalid(error.to_string()))
     }
 
-    fn plan<'a>(&self, list: &'a Folder, part: &Part) -> Plan<'a> {
+    fn receive(&self, list: BlobId, files: &[Missing<'_>], room: &Room<'_>) -> Result<(), Fault> {
+        room.folders
+            .receive(room.store, (self.requester, list), files, &room.run.flags)
+    }
+}
+
+impl<'a> Plan<'a> {
+    fn new(list: &'a Folder, part: &Part, store: &Store, flags: &Flags) -> Result<Self, Fault> {
         let entries = part.places.iter().flat_map(|(at, place)| {
             let moved = move |path: &str| format!("{at}{}", &path[place.len()..]);
             list.within(place).map(move |entry| (moved(entry.0), entry))
         });
-        let mut plan = Plan {
-            entries: entries.collect(),
-            contents: BTreeSet::from([part.list.id]),
-            ..Plan::default()
-        };
+        let entries = BTreeMap::from_iter(entries);
+        let mut plan = Self::default();
         let mut folders = BTreeSet::new();
-        let mut stored = BTreeMap::new();
-        for (at, &(path, entry)) in &plan.entries {
+        for (at, &(place, entry)) in &entries {
+            // After a restart, the store reads each blob before it is used.
+            flags.require_wanted()?;
             folders.extend(at.match_indices('/').map(|(end, _)| &at[..end]));
-            let file = match entry {
-                Entry::File(file) if file.content.len > 0 => file,
-                _ => {
-                    plan.own_bytes += BLOCK_BYTES;
-                    continue;
-                }
+            let bytes = match entry {
+                Entry::File(file) if file.content.len > 0 => plan.add_file(place, file, store)?,
+                _ => BLOCK_BYTES,
             };
-            let id = file.content.id;
-            let original = stored.entry(id).or_insert_with(|| {
-                self.stored(id).unwrap_or_else(|| {
-                    plan.missing.push((path.clone(), *file));
-                    *file
-                })
-            });
-            if needs_copy(original, file) {
-                let bytes = original.content.len.max(BLOCK_BYTES);
-                plan.own_bytes = plan.own_bytes.saturating_add(bytes);
-            }
+            plan.own_bytes = plan.own_bytes.saturating_add(bytes);
         }
-        plan.contents.extend(stored.into_keys());
-        plan.own_bytes = plan
+        let own_bytes = plan
             .own_bytes
             .saturating_add(BLOCK_BYTES * folders.len() as u64);
-        plan
-    }
-
-    /// A file as the cache has it.
-    fn stored(&self, id: BlobId) -> Option<File> {
-        let about = self.place_of(id).metadata().ok()?;
-        Some(File {
-            modified: Some(files::modified(&about)),
-            ..File::new(
-                Output {
-                    id,
-                    len: about.len(),
-                },
-                about.mode(),
-            )
+        Ok(Self {
+            entries,
+            own_bytes,
+            ..plan
         })
     }
 
-    /// The room that the rest of a file needs.
-    fn lacking(&self, file: &File) -> u64 {
-        let here = self.partial(file.content.id).metadata();
-        let rest = file
-            .content
-            .len
-            .saturating_sub(here.map_or(0, |it| it.len()));
-        rest.div_ceil(BLOCK_BYTES).saturating_mul(BLOCK_BYTES)
+    /// Returns the bytes of its copy, if it needs one.
+    fn add_file(&mut self, place: &'a str, file: &File, store: &Store) -> io::Result<u64> {
+        let id = file.content.id;
+        let original = match self.originals.get(&id) {
+            Some(original) => *original,
+            None => self.choose_original(place, file, store)?,
+        };
+        self.originals.insert(id, original);
+        let bytes = original.content.len.max(BLOCK_BYTES);
+        Ok(if needs_copy(&original, file) {
+            bytes
+        } else {
+            0
+        })
     }
 
-    fn add(&self, tree: &Path, path: &Path, entry: &Entry) -> io::Result<()> {
-        let file = match entry {
-            Entry::File(file) => file,
-            Entry::Link(target) => return files::symlink(tree, path, target.as_ref()),
-            Entry::Folder => return files::create_folder(tree, path),
+    /// A blob gets the attributes of its first file, unless another tree shows it already.
+    fn choose_original(&mut self, place: &'a str, file: &File, store: &Store) -> io::Result<File> {
+        let id = file.content.id;
+        let Some(about) = path_if_stored(store, id)?.map(fs::metadata).transpose()? else {
+            self.missing.push((place, file.content));
+            self.unlinked.push(id);
+            return Ok(*file);
         };
-        let original = self.place_of(file.content.id);
-        let stored = self
-            .stored(file.content.id)
-            .filter(|_| file.content.len > 0);
-        if stored.is_some_and(|stored| !needs_copy(&stored, file)) {
-            return files::hard_link(tree, path, &original);
+        let len = about.len();
+        let content = Output { id, len };
+        if about.nlink() == 1 {
+            self.unlinked.push(id);
+            return Ok(File { content, ..*file });
         }
-        let mut copy = files::create(tree, path)?;
-        if file.content.len > 0 {
-            io::copy(&mut fs::File::open(original)?, &mut copy)?;
+        Ok(File {
+            modified: Some(files::modified(&about)),
+            ..File::new(content, about.mode())
+        })
+    }
+
+    /// Fills a tree, once the store has all blobs.
+    fn build(&self, tree: &Path, store: &Store) -> io::Result<()> {
+        for id in &self.unlinked {
+            store.set_attributes(*id, |blob| set_attributes(blob, &self.originals[id]))?;
         }
-        set_attributes(&copy, file)
+        for (path, (_, entry)) in &self.entries {
+            let path = path.as_ref();
+            match entry {
+                Entry::Link(target) => files::symlink(tree, path, target.as_ref())?,
+                Entry::Folder => files::create_folder(tree, path)?,
+                Entry::File(file) if file.content.len == 0 => {
+                    set_attributes(&files::create(tree, path)?, file)?;
+                }
+                Entry::File(file) if needs_copy(&self.originals[&file.content.id], file) => {
+                    let mut copy = files::create(tree, path)?;
+                    io::copy(&mut store.reader(file.content.id)?, &mut copy)?;
+                    set_attributes(&copy, file)?;
+                }
+                Entry::File(file) => {
+                    files::hard_link(tree, path, &store.path_of(file.content.id)?)?
+                }
+            }
+        }
+        Ok(())
     }
 }
 
 /// The bounds within which a task gets its files.
 struct Room<'a> {
-    folders: &'a Folders,
+    folders: &'a Arc<Folders>,
+    store: &'a Store,
     limit: u64,
     /// The number of trees that the task holds already.
     held: usize,
@@ -433,13 +411,8 @@ struct Room<'a> {
 
 /// Keeps the cache within its limit.
 impl Cache {
-    /// Frees so many bytes, but none of the `wanted` files. Waits while other tasks hold them.
-    fn make_room(
-        &self,
-        bytes: u64,
-        wanted: &BTreeSet<BlobId>,
-        room: &Room<'_>,
-    ) -> Result<(), Fault> {
+    /// Frees so many bytes. Waits while other tasks hold them.
+    fn make_room(&self, bytes: u64, room: &Room<'_>) -> Result<(), Fault> {
         let lacking = || {
             let of_loan = room.limit.saturating_sub(self.used()?);
             io::Result::Ok(bytes.saturating_sub(of_loan.min(room.folders.room_on_disk()?)))
@@ -448,7 +421,7 @@ impl Cache {
         loop {
             let in_use = self.trees_in_use();
             if may_fit {
-                self.evict(lacking()?, wanted)?;
+                self.evict(room.store, lacking)?;
             }
             if lacking()? == 0 {
                 return Ok(());
@@ -461,8 +434,7 @@ impl Cache {
             }
         }
         if bytes > room.folders.room_on_disk()? {
-            let why = "the disk of this device has no room for the sent files";
-            return Err(Fault::unsupported(why));
+            return Err(no_room());
         }
         let setting = match room.limit == room.folders.quota.load(Relaxed) {
             true => "`storage.quota`",
@@ -477,36 +449,17 @@ impl Cache {
 
     pub fn used(&self) -> io::Result<u64> {
         let trees: u64 = self.trees.lock().iter().map(|tree| tree.bytes).sum();
-        let files = files::size(&self.root.join(FILES))? + files::size(&self.root.join(PARTIAL))?;
-        Ok(trees + files + self.pieces.bytes())
+        let blobs = self.existing_store()?.map_or(0, |it| it.bytes_on_disk());
+        Ok(trees + blobs + self.pieces.bytes())
     }
 
-    /// Removes what was used least recently, until so many bytes are free or nothing is left.
-    fn evict(&self, mut bytes: u64, wanted: &BTreeSet<BlobId>) -> io::Result<()> {
-        if bytes > 0 {
-            bytes = bytes.saturating_sub(self.pieces.bytes());
+    /// Removes what was used least recently, until nothing is `lacking` or nothing is left.
+    fn evict(&self, store: &Store, lacking: impl Fn() -> io::Result<u64>) -> io::Result<()> {
+        if lacking()? > 0 {
             self.pieces.clear()?;
         }
-        while bytes > 0 {
-            let mut unused = Vec::new();
-            for name in [FILES, PARTIAL] {
-                for entry in fs::read_dir(self.root.join(name)).into_iter().flatten() {
-                    let (entry, about) = entry.and_then(|it| Ok((it.path(), it.metadata()?)))?;
-                    let id = entry.file_name().and_then(|it| it.to_str()?.parse().ok());
-                    if about.nlink() == 1 && id.is_none_or(|id| !wanted.contains(&id)) {
-                        // The end of its last tree has changed that time.
-                        unused.push((about.ctime(), about.len().max(BLOCK_BYTES), entry));
-                    }
-                }
-            }
-            unused.sort_unstable();
-            for (_, len, path) in unused {
-                if bytes > 0 {
-                    fs::remove_file(path)?;
-                    bytes = bytes.saturating_sub(len);
-                }
-            }
-            if bytes > 0 && !self.drop_tree() {
+        while let bytes @ 1.. = lacking()? {
+            if !store.evict(bytes)? && !self.drop_tree() {
                 break;
             }
         }
@@ -530,6 +483,13 @@ impl Cache {
         let idle = idle.map(|position| trees.remove(position));
         drop(trees);
         idle.is_some()
+    }
+}
+
+fn path_if_stored(store: &Store, id: BlobId) -> io::Result<Option<PathBuf>> {
+    match store.path_of(id) {
+        Err(GetError::Missing(_)) => Ok(None),
+        path => Ok(Some(path?)),
     }
 }
 

@@ -1,36 +1,41 @@
-//! What two devices say to each other to move sent files. specs/protocol/sent.md §3.
+//! What two devices say to each other about sent files. specs/protocol/sent.md §3.
 //!
-//! The asker sends a [`Hello`], and gets a [`Welcome`]. Then it sends batches of [`Wish`]es, and
-//! gets each file as [`Frame`]s. Or its hello announces one [`Question`], which gets an [`Answer`].
+//! The asker sends a [`Hello`]. Then it asks for blobs, or puts one [`Question`], which gets an
+//! [`Answer`].
 
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, future::BoxFuture};
+use pocketmesh_blobs::Uplink;
 use pocketmesh_types::{BlobId, Hash, PeerId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, Read, Write},
+    io,
     time::Duration,
 };
+use tokio::runtime;
 
 /// The name and version of the protocol.
 pub const PROTOCOL: &str = "folders";
-/// The bytes of a file in one frame.
-pub const PIECE_BYTES: usize = 256 << 10;
-/// The wishes in one batch. With the longest paths, they still fit into a message.
-pub const WISHES_MAX: usize = 1024;
 /// The bytes of a file that one question asks for.
 pub const READ_BYTES_MAX: usize = 4 << 20;
-const MESSAGE_BYTES_MAX: u32 = 8 << 20;
+pub const HELLO_BYTES_MAX: u32 = 1 << 10;
+pub const QUESTION_BYTES_MAX: u32 = 8 << 20;
 /// Enough for a folder with 200,000 entries.
 pub const ANSWER_BYTES_MAX: u32 = 64 << 20;
 
-/// A stream to another device. It fails if that makes no progress for a while.
-pub trait Connection: Read + Write + Send {}
+/// A stream to another device.
+pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: Read + Write + Send> Connection for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
-/// Opens streams with [`PROTOCOL`].
+/// The way to other devices.
 pub trait Peers: Send + Sync {
-    fn connect(&self, peer: PeerId) -> io::Result<Box<dyn Connection>>;
+    /// Opens a stream with [`PROTOCOL`].
+    fn connect(&self, peer: PeerId) -> BoxFuture<'_, io::Result<Box<dyn Connection>>>;
+    /// The limits on what this device sends.
+    fn uplink(&self) -> Uplink;
+    /// Where transfers run, while the threads of tasks wait for them.
+    fn runtime(&self) -> &runtime::Handle;
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -38,8 +43,6 @@ pub struct Hello {
     /// The requester whose files these are.
     pub owner: PeerId,
     pub list: BlobId,
-    /// From the owner's welcome. `None` asks for one.
-    pub turn: Option<u64>,
     /// Whether a [`Question`] follows. Then `list` is the id of a job's grant.
     pub has_question: bool,
 }
@@ -103,66 +106,25 @@ pub struct Version {
     pub is_settled: bool,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-pub struct Welcome {
-    /// Grows with each asker. Nobody waits for one with a later turn, so no two wait for each other.
-    pub turn: u64,
-    /// The workers that have asked the owner for the same list, the latest first.
-    pub sources: Vec<PeerId>,
-}
-
-/// A path in the list, and the position from which its file is wanted. The empty path means the
-/// list itself.
-pub type Wish = (String, u64);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Frame {
-    /// So many bytes follow. With none, the sender still waits for them itself.
-    Piece(usize),
-    /// The sender has no more of this file.
-    End,
-}
-
-const END: u32 = u32::MAX;
-
-pub fn send(to: &mut dyn Connection, message: &impl Serialize) -> io::Result<()> {
+/// JSON behind its length.
+pub fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     let text = serde_json::to_vec(message)?;
-    to.write_all(&(text.len() as u32).to_le_bytes())?;
-    to.write_all(&text)?;
-    to.flush()
+    Ok([&(text.len() as u32).to_le_bytes()[..], &text].concat())
 }
 
-pub fn receive<T: DeserializeOwned>(from: &mut dyn Connection) -> io::Result<T> {
-    receive_up_to(from, MESSAGE_BYTES_MAX)
+pub async fn send(to: &mut impl Connection, message: &impl Serialize) -> io::Result<()> {
+    to.write_all(&encode(message)?).await?;
+    to.flush().await
 }
 
-pub fn receive_up_to<T: DeserializeOwned>(from: &mut dyn Connection, most: u32) -> io::Result<T> {
-    let len = read_number(from)?.min(most);
+pub async fn receive<T: DeserializeOwned>(
+    from: &mut impl Connection,
+    bytes_max: u32,
+) -> io::Result<T> {
+    let mut len = [0; 4];
+    from.read_exact(&mut len).await?;
+    let len = u32::from_le_bytes(len).min(bytes_max);
     let mut text = Vec::new();
-    from.take(len.into()).read_to_end(&mut text)?;
+    from.take(len.into()).read_to_end(&mut text).await?;
     Ok(serde_json::from_slice(&text)?)
-}
-
-impl Frame {
-    pub fn send(self, to: &mut dyn Connection) -> io::Result<()> {
-        let number = match self {
-            Self::Piece(len) => len as u32,
-            Self::End => END,
-        };
-        to.write_all(&number.to_le_bytes())
-    }
-
-    pub fn receive(from: &mut dyn Connection) -> io::Result<Self> {
-        match read_number(from)? {
-            END => Ok(Self::End),
-            len if len as usize <= PIECE_BYTES => Ok(Self::Piece(len as usize)),
-            _ => Err(io::ErrorKind::InvalidData.into()),
-        }
-    }
-}
-
-fn read_number(from: &mut dyn Connection) -> io::Result<u32> {
-    let mut bytes = [0; 4];
-    from.read_exact(&mut bytes)?;
-    Ok(u32::from_le_bytes(bytes))
 }

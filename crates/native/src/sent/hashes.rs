@@ -1,8 +1,8 @@
 //! Remembers the hashes of the files that this device sends, so that each is read only once.
 
-use crate::process::PIECE_BYTES;
 use parking_lot::{Mutex, MutexGuard};
-use pocketmesh_types::{BlobId, Hash, Output};
+use pocketmesh_blobs::HashTrees;
+use pocketmesh_types::{BlobId, Output};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -32,6 +32,8 @@ pub struct Hashed {
 }
 
 pub struct Hashes {
+    /// What it takes to send a part of a large file so that it can be verified alone.
+    pub trees: HashTrees,
     /// One line of JSON for each large file. A lost or torn one only costs time.
     path: PathBuf,
     /// `None` until that has been read.
@@ -39,9 +41,10 @@ pub struct Hashes {
 }
 
 impl Hashes {
-    pub fn new(path: PathBuf) -> Self {
+    pub fn new(folder: &Path) -> Self {
         Self {
-            path,
+            trees: HashTrees::new(folder.join("hash-trees")),
+            path: folder.join("hashes"),
             known: Mutex::default(),
         }
     }
@@ -49,8 +52,10 @@ impl Hashes {
     /// The hash of the file with these attributes. Fails if it changes meanwhile.
     pub fn of(&self, path: &Path, about: &Metadata) -> io::Result<Hashed> {
         let stamp = stamp_of(about);
-        if let Some(hashed) = self.known().get(&stamp) {
-            return Ok(*hashed);
+        let known = self.known().get(&stamp).copied();
+        let len = about.len();
+        if let Some(hashed) = known.filter(|it| self.trees.renew(Output { id: it.id, len })) {
+            return Ok(hashed);
         }
         let changed_ms = about.ctime() * 1000 + about.ctime_nsec() / 1_000_000;
         let is_settled = pocketmesh_io::now().0.cast_signed() - changed_ms > SETTLED_AFTER_MS;
@@ -59,7 +64,7 @@ impl Hashes {
         (&file).take(4).read_to_end(&mut start)?;
         file.rewind()?;
         let hashed = Hashed {
-            id: content_of(&mut file)?.id,
+            id: self.trees.hash(&mut file)?.id,
             is_program: PROGRAMS.iter().any(|magic| start == magic[..]),
         };
         let after = file.metadata()?;
@@ -100,19 +105,6 @@ impl Hashes {
             })
         })
     }
-}
-
-/// The hash and the length of all that is left to read.
-pub fn content_of(file: &mut File) -> io::Result<Output> {
-    let mut hasher = blake3::Hasher::new();
-    let mut buffer = vec![0; PIECE_BYTES];
-    while let len @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..len]);
-    }
-    Ok(Output {
-        id: BlobId(Hash(*hasher.finalize().as_bytes())),
-        len: hasher.count(),
-    })
 }
 
 fn stamp_of(about: &Metadata) -> Stamp {

@@ -422,15 +422,6 @@ pub fn has_left_out(folder: &str, list: &Folder) -> bool {
     })
 }
 
-/// Opens a file of a list, unless it has changed in a way that shows without reading it.
-pub fn open_unchanged(path: &Path, listed: &File) -> io::Result<fs::File> {
-    let about = path.metadata()?;
-    if !about.is_file() || about.len() != listed.content.len {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    fs::File::open(path)
-}
-
 fn is_partial_result(folder: &Path) -> bool {
     let name = folder.file_name().unwrap_or_default();
     name.to_string_lossy().starts_with(folder::PARTIAL_PREFIX)

@@ -7,25 +7,21 @@ use super::{
     exchange::{
         self, ANSWER_BYTES_MAX, Answer, Found, Hello, Question, READ_BYTES_MAX, Sought, Version,
     },
-    fetching::{ABSENCE_MAX, RETRY_AFTER},
     grant::Grant,
+    transfer::{ABSENCE_MAX, RETRY_AFTER, unreachable_owner},
 };
-use crate::{
-    process::TICK,
-    task::{FAILED, Fault, Flags},
-};
+use crate::task::{FAILED, Fault, Flags};
+use futures::AsyncReadExt;
+use pocketmesh_io::{Activity, STALL_TIMEOUT, spawn_blocking};
 use pocketmesh_types::{Hash, PeerId};
 use std::{
     collections::{BTreeMap, VecDeque},
     hash::{BuildHasher, RandomState},
     io,
-    sync::{
-        Arc,
-        mpsc::{RecvTimeoutError, sync_channel},
-    },
-    thread,
+    sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::time::sleep;
 
 /// The unit in which files are fetched and cached.
 const PIECE_BYTES: usize = 1 << 20;
@@ -192,64 +188,54 @@ impl Source {
 
     /// Asks until the owner answers, however often its line breaks.
     fn ask(&self, question: Question, patience: Duration, flags: &Flags) -> Result<Answer, Fault> {
-        let began = Instant::now();
-        loop {
-            let error = match self.ask_once(question.clone(), flags)? {
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            };
-            if began.elapsed() > patience {
-                let why = format!("cannot get the sent files from their owner: {error}");
-                return Err(io::Error::other(why).into());
-            }
-            let failed = Instant::now();
-            while failed.elapsed() < RETRY_AFTER {
-                flags.require_wanted()?;
-                thread::park_timeout(TICK);
-            }
-        }
-    }
-
-    /// A process that waits for a file outlasts even `SIGKILL`. So another thread waits for the
-    /// line, and this one gives up as soon as the task is to end.
-    fn ask_once(&self, question: Question, flags: &Flags) -> Result<io::Result<Answer>, Fault> {
-        flags.require_wanted()?;
         let folders = Arc::clone(&self.folders);
         let grant = self.grant.clone();
         let owner = self.owner;
-        let (reply, answer) = sync_channel(1);
-        thread::Builder::new()
-            .name("fetch".into())
-            .spawn(move || drop(reply.send(put(&folders, owner, &grant, &question))))?;
-        loop {
-            match answer.recv_timeout(TICK) {
-                Err(RecvTimeoutError::Timeout) => flags.require_wanted()?,
-                answer => return Ok(answer.map_err(io::Error::other)?),
+        let asking = async move {
+            let began = Instant::now();
+            loop {
+                match put(&folders, owner, grant.clone(), question.clone()).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(error) if began.elapsed() > patience => {
+                        return Err(unreachable_owner(&error));
+                    }
+                    Err(_) => sleep(RETRY_AFTER).await,
+                }
             }
-        }
+        };
+        Ok(self.folders.wait(flags, asking)??)
     }
 }
 
 /// Puts a question to the owner, which may be this device.
-fn put(folders: &Folders, owner: PeerId, grant: &Grant, question: &Question) -> io::Result<Answer> {
+async fn put(
+    folders: &Arc<Folders>,
+    owner: PeerId,
+    grant: Grant,
+    question: Question,
+) -> io::Result<Answer> {
     if owner == folders.me {
-        return folders.answer(grant, question);
+        let folders = Arc::clone(folders);
+        return spawn_blocking(move || folders.answer(&grant, &question)).await?;
     }
-    let mut stream = folders.peers.connect(owner)?;
-    let hello = Hello {
-        owner,
-        list: grant.id(),
-        turn: None,
-        has_question: true,
+    let activity = Activity::default();
+    let asking = async {
+        let mut stream = activity.watch(folders.peers.connect(owner).await?);
+        let hello = Hello {
+            owner,
+            list: grant.id(),
+            has_question: true,
+        };
+        exchange::send(&mut stream, &hello).await?;
+        exchange::send(&mut stream, &question).await?;
+        let mut answer = exchange::receive(&mut stream, ANSWER_BYTES_MAX).await?;
+        if let (Answer::Bytes(bytes), Question::Read { len, .. }) = (&mut answer, &question) {
+            bytes.resize(*len, 0);
+            stream.read_exact(bytes).await?;
+        }
+        Ok(answer)
     };
-    exchange::send(&mut *stream, &hello)?;
-    exchange::send(&mut *stream, question)?;
-    let mut answer = exchange::receive_up_to(&mut *stream, ANSWER_BYTES_MAX)?;
-    if let (Answer::Bytes(bytes), Question::Read { len, .. }) = (&mut answer, question) {
-        bytes.resize(*len, 0);
-        stream.read_exact(bytes)?;
-    }
-    Ok(answer)
+    activity.unless_stalled(STALL_TIMEOUT, asking).await?
 }
 
 /// The run is void, and the next one sees the file as it is then.

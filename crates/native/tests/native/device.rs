@@ -1,6 +1,8 @@
 //! A runner with a data folder, and blobs in memory.
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use pocketmesh_blobs::Uplink;
 use pocketmesh_native::{
     Blobs, Ended, Lane, Runner, Setup, Task,
     loans::Loan,
@@ -11,21 +13,26 @@ use std::{
     collections::BTreeMap,
     env, fs,
     io::{self, Cursor, Read, Write},
+    net::Shutdown,
     os::unix::net::UnixStream,
     path::{Path, PathBuf},
     sync::{
-        Arc, Weak,
+        Arc, LazyLock, Weak,
         mpsc::{Receiver, sync_channel},
     },
     thread,
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
+use tokio::runtime::{Handle, Runtime};
+use tokio_util::compat::TokioAsyncReadCompatExt;
 
 /// Only a test that has failed waits so long.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 static BLOBS: Mutex<BTreeMap<BlobId, Vec<u8>>> = Mutex::new(BTreeMap::new());
+
+static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 pub struct Memory;
 
@@ -64,49 +71,71 @@ impl Blobs for Memory {
 pub struct Network {
     devices: Mutex<BTreeMap<PeerId, Weak<Folders>>>,
     /// Every device has a lease for each of these jobs.
-    pub leases: Leases,
-    /// While a test holds it, no device sends a long message.
+    pub leases: Arc<Leases>,
+    /// While a test holds it, no device serves more than 1 MiB.
     pub outage: Mutex<()>,
     /// The bytes that each device has served.
     pub served: Mutex<BTreeMap<PeerId, u64>>,
 }
 
-/// The way of one device into the network.
-struct Port(Arc<Network>, PeerId);
+impl Network {
+    /// A stream from `asker` to `peer`.
+    pub fn connect(self: &Arc<Self>, asker: PeerId, peer: PeerId) -> io::Result<UnixStream> {
+        let folders = self.devices.lock().get(&peer).and_then(Weak::upgrade);
+        let folders = folders.ok_or(io::ErrorKind::NotConnected)?;
+        let ((ours, near), (far, theirs)) = (UnixStream::pair()?, UnixStream::pair()?);
+        RUNTIME.spawn(folders.serve(without_blocking(theirs)?, asker, Arc::clone(&self.leases)));
+        let (requests, to_server) = (near.try_clone()?, far.try_clone()?);
+        thread::spawn(move || relay(&requests, &to_server, |_| {}));
+        let network = Arc::clone(self);
+        thread::spawn(move || relay(&far, &near, |bytes| network.count(peer, bytes)));
+        Ok(ours)
+    }
 
-/// The serving end of a stream.
-struct Counted(UnixStream, Port);
+    fn count(&self, server: PeerId, bytes: usize) {
+        let mut served = self.served.lock();
+        let all = served.entry(server).or_default();
+        *all += bytes as u64;
+        if *all > 1 << 20 {
+            drop(served);
+            drop(self.outage.lock());
+        }
+    }
+}
+
+/// Passes bytes on until either end hangs up.
+fn relay(mut from: &UnixStream, mut to: &UnixStream, before_each: impl Fn(usize)) {
+    let mut buffer = vec![0; 64 << 10];
+    while let Ok(len @ 1..) = from.read(&mut buffer) {
+        before_each(len);
+        if to.write_all(&buffer[..len]).is_err() {
+            break;
+        }
+    }
+    let _ = to.shutdown(Shutdown::Write);
+    let _ = from.shutdown(Shutdown::Read);
+}
+
+fn without_blocking(stream: UnixStream) -> io::Result<Box<dyn Connection>> {
+    let _runtime = RUNTIME.enter();
+    stream.set_nonblocking(true)?;
+    Ok(Box::new(tokio::net::UnixStream::from_std(stream)?.compat()))
+}
+
+/// The way of one device into the network.
+struct Port(Arc<Network>, PeerId, Uplink);
 
 impl Peers for Port {
-    fn connect(&self, peer: PeerId) -> io::Result<Box<dyn Connection>> {
-        let folders = self.0.devices.lock().get(&peer).and_then(Weak::upgrade);
-        let folders = folders.ok_or(io::ErrorKind::NotConnected)?;
-        let (ours, theirs) = UnixStream::pair()?;
-        let mut theirs = Counted(theirs, Self(Arc::clone(&self.0), peer));
-        let (network, asker) = (Arc::clone(&self.0), self.1);
-        thread::spawn(move || folders.serve(&mut theirs, asker, &network.leases));
-        Ok(Box::new(ours))
-    }
-}
-
-impl Read for Counted {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer)
-    }
-}
-
-impl Write for Counted {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let Port(network, peer) = &self.1;
-        *network.served.lock().entry(*peer).or_default() += bytes.len() as u64;
-        if bytes.len() > 64 << 10 {
-            drop(network.outage.lock());
-        }
-        self.0.write_all(bytes).map(|()| bytes.len())
+    fn connect(&self, peer: PeerId) -> BoxFuture<'_, io::Result<Box<dyn Connection>>> {
+        Box::pin(async move { without_blocking(self.0.connect(self.1, peer)?) })
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+    fn uplink(&self) -> Uplink {
+        self.2.clone()
+    }
+
+    fn runtime(&self) -> &Handle {
+        RUNTIME.handle()
     }
 }
 
@@ -130,7 +159,7 @@ impl Device {
         let dir = root.path().join("lent/data");
         fs::create_dir_all(&dir).unwrap();
         let (report, done) = sync_channel(8);
-        let port = Port(Arc::clone(network), id);
+        let port = Port(Arc::clone(network), id, Uplink::default());
         let runner = Runner::new(
             &dir,
             id,

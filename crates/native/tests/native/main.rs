@@ -84,6 +84,8 @@ fn main() -> ExitCode {
         sent::no_link_and_no_path_shows_a_file_of_the_lender,
         sent::no_file_keeps_its_set_user_id_bit,
         sent::a_borrower_reaches_no_other_borrowers_cache,
+        sent::a_blob_is_served_only_through_its_list_and_by_its_owner_only_during_a_lease,
+        sent::a_stopped_transfer_goes_on_where_it_was,
         sent::the_cache_stays_within_the_loan_and_the_disk,
         sent::a_changed_file_is_never_shown_as_the_old_one,
         sent::the_owners_device_neither_changes_nor_mixes_its_files,

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use std::{
     fs,
     io::{Read, Write},
-    os::unix::net::UnixStream,
     thread,
     time::Duration,
 };
@@ -294,20 +293,16 @@ pub fn a_lender_gets_only_what_is_granted_and_only_during_its_lease() {
 
     let hello = json!({ "owner": lab.ana.id, "list": grant, "has_question": true });
     let ask_after = |question: Value, meanwhile: &dyn Fn()| {
-        let (mut ours, mut theirs) = UnixStream::pair().unwrap();
-        let (asker, leases) = (lab.ben.id, &lab.network.leases);
-        thread::scope(|scope| {
-            scope.spawn(move || folders.serve(&mut theirs, asker, leases));
-            for message in [&hello, &question].map(Value::to_string) {
-                let len = (message.len() as u32).to_le_bytes();
-                // The owner may have hung up.
-                let _ = ours.write_all(&[&len, message.as_bytes()].concat());
-                meanwhile();
-            }
-            let mut answer = Vec::new();
-            let _ = ours.read_to_end(&mut answer);
-            String::from_utf8_lossy(answer.get(4..).unwrap_or_default()).into_owned()
-        })
+        let mut ours = lab.network.connect(lab.ben.id, lab.ana.id).unwrap();
+        for message in [&hello, &question].map(Value::to_string) {
+            let len = (message.len() as u32).to_le_bytes();
+            // The owner may have hung up.
+            let _ = ours.write_all(&[&len, message.as_bytes()].concat());
+            meanwhile();
+        }
+        let mut answer = Vec::new();
+        let _ = ours.read_to_end(&mut answer);
+        String::from_utf8_lossy(answer.get(4..).unwrap_or_default()).into_owned()
     };
     let ask = |question| ask_after(question, &|| {});
     let list = |path: &str| json!({ "List": format!("{work}{path}") });

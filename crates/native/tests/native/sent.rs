@@ -1,10 +1,13 @@
 //! The folders that a borrower sends, and the files that return. specs/protocol/sent.md.
 
-use crate::device::{Device, Memory, Network};
-use pocketmesh_native::{Blobs, Task, loans::Loan, sent::lists_of};
-use pocketmesh_types::{BlobId, Hash, JobId, Native, Output, Sent};
+use crate::device::{Device, Memory, Network, wait_until};
+use pocketmesh_native::{Blobs, Lane, Task, loans::Loan, sent::lists_of};
+use pocketmesh_types::{BlobId, Hash, JobId, Native, Output, PeerId, Sent};
+use serde_json::json;
 use std::{
     env, fs,
+    io::{Read, Write},
+    os::unix::net::UnixStream,
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
@@ -245,6 +248,68 @@ pub fn a_borrower_reaches_no_other_borrowers_cache() {
     let mut theft = lab.task_of(&eve, &["own"], "cat table");
     theft.setup.native = sent;
     lab.ben.assert_fails(theft, "has changed or gone");
+}
+
+pub fn a_blob_is_served_only_through_its_list_and_by_its_owner_only_during_a_lease() {
+    let lab = Lab::new("echo patients >table; echo weather >other");
+    let [table, other] = ["table", "other"].map(|path| {
+        let task = lab.task(&[path], "true");
+        let list = task.setup.native.sent[0].list.id;
+        lab.ben.run(task).unwrap();
+        list
+    });
+    let eve = PeerId([3; 32]);
+    let greet = |server: &Device, owner: PeerId, list: BlobId| {
+        let mut stream = lab.network.connect(eve, server.id).unwrap();
+        let hello = json!({ "owner": owner, "list": list, "has_question": false }).to_string();
+        let len = (hello.len() as u32).to_le_bytes();
+        stream
+            .write_all(&[&len, hello.as_bytes()].concat())
+            .unwrap();
+        stream
+    };
+    // The request for the last part of a blob, and all that comes back up to a whole answer.
+    let ask = |mut stream: &UnixStream| {
+        let id = BlobId::of(b"patients\n");
+        let request = [&b"pmb2\x02"[..], id.as_bytes(), &[9], &[0; 15]].concat();
+        // The server may have hung up.
+        let _ = stream.write_all(&request);
+        let mut answer = Vec::new();
+        let _ = stream.take(9).read_to_end(&mut answer);
+        if answer.first() == Some(&0) {
+            stream.take(9).read_to_end(&mut answer).unwrap();
+        }
+        answer
+    };
+    let not_here = [1, 0, 0, 0, 0, 0, 0, 0, 0];
+    for server in [&lab.ana, &lab.ben] {
+        assert!(ask(&greet(server, lab.ana.id, table)).ends_with(b"patients\n"));
+        assert_eq!(ask(&greet(server, lab.ana.id, other)), not_here);
+        assert_eq!(ask(&greet(server, eve, table)), not_here);
+    }
+    let hash_as_list = greet(&lab.ben, lab.ana.id, BlobId::of(b"patients\n"));
+    assert_eq!(ask(&hash_as_list), not_here);
+
+    let open = greet(&lab.ana, lab.ana.id, table);
+    assert!(ask(&open).ends_with(b"patients\n"));
+    lab.network.leases.lock().clear();
+    assert_eq!(ask(&open), b"");
+    assert_eq!(ask(&greet(&lab.ana, lab.ana.id, table)), b"");
+}
+
+pub fn a_stopped_transfer_goes_on_where_it_was() {
+    let lab = Lab::new("head -c 8M /dev/urandom >large");
+    let used = || lab.ben.runner.folders().bytes_of(lab.ana.id).unwrap();
+    let outage = lab.network.outage.lock();
+    let task = || lab.task(&["large"], "cksum large");
+    lab.ben.runner.submit(1, Lane::Members, task());
+    wait_until(|| used() > 512 << 10);
+    lab.ben.runner.cancel(1);
+    wait_until(|| !lab.ben.runner.is_busy());
+    drop(outage);
+    lab.served_by(&lab.ana);
+    assert_eq!(lab.ben.run(task()).unwrap(), shell(&lab.ana, "cksum large"));
+    assert!(lab.served_by(&lab.ana) < 8 << 20);
 }
 
 pub fn the_cache_stays_within_the_loan_and_the_disk() {

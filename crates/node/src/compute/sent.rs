@@ -1,14 +1,12 @@
 //! Joins the folders that native jobs send with the network and the store.
 //! specs/protocol/sent.md.
-//!
-//! `pocketmesh_native` moves files with blocking calls. Each stream has a thread of its own here.
 
 use super::{input_paths::Namer, parts::InputReader};
 use crate::{admission::Admitted, blobs::Exchange, shortage::outlast};
-use futures::{AsyncReadExt, AsyncWriteExt};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use pocketmesh_blobs::Store;
-use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_blobs::{Store, Uplink};
+use pocketmesh_io::spawn;
 use pocketmesh_native::sent::{self, Connection, Folders, Leases, PROTOCOL, Peers};
 use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::{
@@ -18,17 +16,15 @@ use pocketmesh_types::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, BufRead, BufReader, Read, Write},
+    io::{self, BufRead, BufReader},
     sync::{Arc, Weak},
-    thread,
 };
-use tokio::{runtime, sync::Semaphore, time::timeout};
+use tokio::{runtime, sync::Semaphore};
 
-/// The streams that are served at once to the workers of our jobs, and to all other peers.
-const SERVED_MAX: usize = 64;
-const SERVED_TO_OTHERS_MAX: usize = 8;
-/// Small frames are sent together.
-const BUFFER_BYTES: usize = 64 << 10;
+/// The streams that are served at once to the workers of our jobs, and to all other peers. One
+/// transfer takes four.
+const SERVED_MAX: usize = 128;
+const SERVED_TO_OTHERS_MAX: usize = 64;
 
 /// The daemon holds the paths of all tasks in memory while it lists their files.
 const INDEXED_TASKS_MAX: u32 = 100_000;
@@ -47,13 +43,6 @@ pub struct FolderStreams {
 struct Served {
     worker: PeerId,
     leases: Weak<Leases>,
-}
-
-/// A stream for a thread that may block.
-struct Blocking {
-    stream: Admitted,
-    streams: FolderStreams,
-    unsent: Vec<u8>,
 }
 
 impl FolderStreams {
@@ -94,16 +83,12 @@ impl FolderStreams {
             worker: asker,
             leases: Arc::downgrade(&leases),
         });
-        let mut stream = self.blocking(stream);
-        let serve = move || {
-            if let Err(error) = folders.serve(&mut stream, asker, &leases) {
+        spawn(async move {
+            if let Err(error) = folders.serve(Box::new(stream), asker, leases).await {
                 tracing::debug!(peer = %asker, %error, "a stream of sent files ended early");
             }
             drop(permit);
-        };
-        if let Err(error) = thread::Builder::new().name("folders".into()).spawn(serve) {
-            tracing::warn!(%error, "failed to start a thread: sent files wait");
-        }
+        });
     }
 
     /// Takes the jobs whose leases have ended from the open streams.
@@ -121,53 +106,19 @@ impl FolderStreams {
             true
         });
     }
-
-    fn blocking(&self, stream: Admitted) -> Blocking {
-        Blocking {
-            stream,
-            streams: self.clone(),
-            unsent: Vec::new(),
-        }
-    }
-
-    fn wait<T>(&self, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-        self.runtime
-            .block_on(async { timeout(STALL_TIMEOUT, step).await })?
-    }
 }
 
 impl Peers for FolderStreams {
-    fn connect(&self, peer: PeerId) -> io::Result<Box<dyn Connection>> {
-        let stream = self.wait(self.exchange.open(peer, PROTOCOL))?;
-        Ok(Box::new(self.blocking(stream)))
-    }
-}
-
-impl Read for Blocking {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.streams.wait(self.stream.read(buffer))
-    }
-}
-
-impl Write for Blocking {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.unsent.extend_from_slice(bytes);
-        if self.unsent.len() >= BUFFER_BYTES {
-            self.flush()?;
-        }
-        Ok(bytes.len())
+    fn connect(&self, peer: PeerId) -> BoxFuture<'_, io::Result<Box<dyn Connection>>> {
+        Box::pin(async move { Ok(Box::new(self.exchange.open(peer, PROTOCOL).await?) as _) })
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        let uplink = self.streams.exchange.uplink();
-        // On a slow line, each of these pieces still arrives before the stream counts as stalled.
-        for piece in self.unsent.chunks(BUFFER_BYTES) {
-            let turn = uplink.take_for(self.stream.peer(), piece.len());
-            self.streams.runtime.block_on(turn);
-            self.streams.wait(self.stream.write_all(piece))?;
-        }
-        self.unsent.clear();
-        self.streams.wait(self.stream.flush())
+    fn uplink(&self) -> Uplink {
+        self.exchange.uplink().clone()
+    }
+
+    fn runtime(&self) -> &runtime::Handle {
+        &self.runtime
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod grants;
 pub mod jobs;
+mod sent;
 
 use crate::{
     compute::results::Results,
@@ -80,8 +81,9 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         run: |home, _| Ok(grants::move_consents(home.dir())?),
     },
     Step {
-        change: "the journal may get jobs of the profile `det-4`, which older releases would stop",
-        run: |_, _| Ok(()),
+        change: "the files that borrowers have sent become blobs, and the journal may get jobs of \
+                 the profile `det-4`, which older releases would stop",
+        run: |home, _| Ok(sent::move_received(home.dir())?),
     },
 ];
 

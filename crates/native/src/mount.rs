@@ -30,7 +30,7 @@ use crate::{
     files::{self, Listing, Temporary},
     folder::{OUT, TEMPORARY, TaskFolder},
     loans::Loan,
-    sent::{Provided, layout},
+    sent::{Layer, Provided, layout},
     task::{FAILED, Fault, Flags, Setup},
     variables::Variables,
 };
@@ -82,6 +82,8 @@ pub struct Server {
     tree: Arc<Mutex<Tree>>,
     /// Stopped when the run is void or over. Then no request waits for the owner.
     flags: Arc<Flags>,
+    /// Lies below this file system, which decides what a task sees of it.
+    cached: Option<Arc<Layer>>,
 }
 
 impl Mount {
@@ -142,6 +144,7 @@ impl Mount {
             server: Server {
                 tree: Arc::new(Mutex::new(tree)),
                 flags: Arc::default(),
+                cached: provided.cached.map(Arc::new),
             },
             working,
             tops,
@@ -170,6 +173,9 @@ impl Mount {
             Overlay::new(view, folder.layers(), self.trees.iter().map(|it| it.path()));
         if self.watches_imports {
             imports::show_in(view)?;
+        }
+        if let Some(cached) = &self.server.cached {
+            overlay.add_cached(view, cached.path());
         }
         let absolute = |place: &String| Path::new("/").join(place);
         let mut roots =

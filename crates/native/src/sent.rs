@@ -9,13 +9,14 @@
 //! | `layout` | the folders and links that lead to those paths |
 //! | `exchange`, `transfer` | the messages, and who gets which blobs on a stream |
 //! | `grant`, `source` | both ends of the questions of a running task |
-//! | `cache`, `pieces` | what a worker keeps for one requester, within its limit |
+//! | `cache`, `pieces`, `layer` | what a worker keeps for one requester, within its limit |
 
 mod cache;
 mod exchange;
 mod grant;
 mod hashes;
 mod index;
+mod layer;
 pub(crate) mod layout;
 mod pieces;
 mod source;
@@ -25,6 +26,7 @@ pub use exchange::{Connection, PROTOCOL, Peers};
 pub use index::PLATFORM;
 pub(crate) use {
     exchange::{Found, Kind, Sought},
+    layer::Layer,
     source::{Listed, Source},
 };
 
@@ -81,6 +83,8 @@ pub(crate) struct Provided {
     /// The links that lead there.
     pub links: BTreeSet<String>,
     pub source: Option<Source>,
+    /// Files on demand that the source need not read.
+    pub cached: Option<Layer>,
 }
 
 /// What this device sends, and what it has received. All methods but [`Self::serve`] block.
@@ -216,6 +220,11 @@ impl Folders {
         let used = has_pieces.then(|| cache.used()).transpose()?;
         let room = used.map(|used| limit.saturating_sub(used.saturating_sub(cache.pieces.bytes())));
         let cache = room.map(|room| (cache, room));
+        if let Some((cache, room)) = &cache {
+            let on_demand = || native.sent.iter().flat_map(|sent| &sent.on_demand);
+            let may_read = |place: &str| on_demand().any(|folder| is_within(place, folder));
+            provided.cached = cache.layer(may_read, *room);
+        }
         provided.source = Some(Source::new(self, setup.requester, Grant::of(native), cache));
         Ok(provided)
     }

@@ -33,6 +33,7 @@ pub const FUSE: &str = "/dev/fuse";
 const STAGE: &str = "/pocketmesh/layers";
 const OWN: &str = "own";
 const SERVED: &str = "served";
+const CACHED: &str = "cached";
 const JOINED: &str = "joined";
 
 /// How the layers in a cell become the owner's folders.
@@ -40,6 +41,8 @@ const JOINED: &str = "joined";
 pub struct Overlay {
     /// The trees below the top layer, by their names on the stage.
     lower: Vec<String>,
+    /// Whether a layer of cached files lies below the daemon's file system.
+    has_cached: bool,
     /// Paths on the stage, each with the path at which the task finds it.
     binds: Vec<(PathBuf, PathBuf)>,
     /// The paths at which the task finds the overlay.
@@ -59,6 +62,11 @@ impl Overlay {
             overlay.lower.push(number.to_string());
         }
         overlay
+    }
+
+    pub fn add_cached(&mut self, view: &mut View, layer: &Path) {
+        view.read(layer, Path::new(STAGE).join(CACHED));
+        self.has_cached = true;
     }
 
     /// Shows what the layers have at an absolute path.
@@ -197,12 +205,16 @@ fn join_layers(overlay: &Overlay, device: File, reports: &UnixStream) -> io::Res
         &options,
     )?;
     Report::Made.send(reports, vec![device.into()])?;
-    let lower = String::from_iter(overlay.lower.iter().map(|name| format!("{name}:")));
+    let mut lower = Vec::from_iter(overlay.lower.iter().map(String::as_str).chain([SERVED]));
+    if overlay.has_cached {
+        lower.push(CACHED);
+    }
+    let lower = lower.join(":");
     // With `volatile`, the end of a cell does not sync the whole disk. But the kernel then refuses
     // its folder a second time, which comes if a cell is made anew before its task has started.
     crate::files::remove(&Path::new(OWN).join(WORK).join("work"))?;
     let options = format!(
-        "lowerdir={lower}{SERVED},upperdir={OWN}/{UPPER},workdir={OWN}/{WORK},userxattr,volatile,xino=off"
+        "lowerdir={lower},upperdir={OWN}/{UPPER},workdir={OWN}/{WORK},userxattr,volatile,xino=off"
     );
     mount("overlay", JOINED, "overlay", plain, &options)?;
     for (source, at) in &overlay.binds {

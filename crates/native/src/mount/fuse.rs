@@ -1,4 +1,7 @@
-//! Answers the kernel's requests for the lowest layer. The overlay never writes there.
+//! Answers the kernel's requests for the daemon's layer. The overlay never writes there.
+//!
+//! Cached files may lie below it. "No such file" lets the overlay go on to one of those, and a
+//! whiteout hides one.
 
 use super::{
     Server,
@@ -24,6 +27,8 @@ use std::{
 
 /// Nothing changes while a task runs, so the kernel never has to ask twice.
 const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
+/// A whiteout is a character device with the number 0. All share one inode, which no node has.
+const WHITEOUT: INodeNo = INodeNo(u64::MAX - 1);
 
 pub fn serve(server: Server, device: OwnedFd) -> io::Result<()> {
     // The kernel admits only this user, whose id differs in the cell.
@@ -54,13 +59,32 @@ impl Server {
             Errno::EIO
         })
     }
+
+    /// Whether the layer below has this very file.
+    fn is_cached(&self, tree: &Tree, node: NodeId) -> bool {
+        let both = self.cached.as_ref().zip(tree.node(node));
+        both.is_some_and(|(cached, node)| cached.shows(&node.place, &node.found))
+    }
+
+    /// The names that the layer below has in a folder.
+    fn cached_in<'a>(&'a self, tree: &'a Tree, folder: NodeId) -> impl Iterator<Item = &'a str> {
+        let both = self.cached.as_ref().zip(tree.node(folder)).into_iter();
+        both.flat_map(|(cached, folder)| cached.names_in(&folder.place))
+    }
 }
 
 impl Filesystem for Server {
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let found = self.with(parent, |tree, folder, flags| {
-            let child = tree.look_up(folder, &name.to_string_lossy(), flags)?;
-            Ok(child.and_then(|child| attributes(tree, child, request)))
+            let name = name.to_string_lossy();
+            Ok(match tree.look_up(folder, &name, flags)? {
+                Some(child) if self.is_cached(tree, child) => None,
+                Some(child) => attributes(tree, child, request),
+                None if self.cached_in(tree, folder).any(|other| other == name) => {
+                    whiteout(tree, folder, request)
+                }
+                None => None,
+            })
         });
         match found.and_then(|found| found.ok_or(Errno::ENOENT)) {
             Ok(attributes) => reply.entry(&FOREVER, &attributes, Generation(0)),
@@ -135,6 +159,14 @@ impl Filesystem for Server {
                         name,
                     )
                 {
+                    return Ok(());
+                }
+            }
+            let is_gone = |name: &&str| children.iter().all(|(other, _)| other != name);
+            let gone =
+                (children.len() as u64 + 3..).zip(self.cached_in(tree, folder).filter(is_gone));
+            for (next, name) in gone.filter(|(next, _)| *next > offset) {
+                if reply.add(WHITEOUT, next, FileType::CharDevice, name) {
                     break;
                 }
             }
@@ -157,6 +189,14 @@ fn type_of(kind: &Kind) -> FileType {
         Kind::File(_) => FileType::RegularFile,
         Kind::Link(_) => FileType::Symlink,
     }
+}
+
+fn whiteout(tree: &Tree, folder: NodeId, request: &Request) -> Option<FileAttr> {
+    Some(FileAttr {
+        ino: WHITEOUT,
+        kind: FileType::CharDevice,
+        ..attributes(tree, folder, request)?
+    })
 }
 
 fn attributes(tree: &Tree, node: NodeId, request: &Request) -> Option<FileAttr> {

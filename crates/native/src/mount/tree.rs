@@ -53,7 +53,7 @@ enum Zone {
 }
 
 pub struct Node {
-    place: String,
+    pub place: String,
     pub found: Found,
     zone: Zone,
     pub is_listed: bool,

@@ -8,6 +8,7 @@
 
 use super::{
     Folders,
+    layer::Layer,
     pieces::Pieces,
     transfer::{Missing, no_room},
 };
@@ -162,13 +163,24 @@ impl Cache {
         self.list(list, &room)
     }
 
+    /// The whole files on demand that a task `may_read`, if its pieces may take so many bytes.
+    pub fn layer(&self, may_read: impl Fn(&str) -> bool, bytes: u64) -> Option<Layer> {
+        // They stay while the task runs, even if it reads none. So others keep half of the room.
+        let layer = self
+            .pieces
+            .layer(&self.root.join(TREES), may_read, bytes / 2);
+        layer
+            .inspect_err(|error| tracing::debug!(%error, "failed to link cached files"))
+            .ok()?
+    }
+
     /// Removes everything.
     pub fn remove(&self) -> io::Result<()> {
         let _turn = self.turn.lock();
         let mut store = self.store.lock();
         *store = None;
         self.trees.lock().clear();
-        self.pieces.clear()?;
+        self.pieces.remove()?;
         files::remove(&self.root)
     }
 
@@ -418,8 +430,9 @@ impl Cache {
             io::Result::Ok(bytes.saturating_sub(of_loan.min(room.folders.room_on_disk()?)))
         };
         let may_fit = bytes <= room.limit;
+        let count_in_use = || self.trees_in_use() + self.pieces.layers_in_use();
         loop {
-            let in_use = self.trees_in_use();
+            let in_use = count_in_use();
             if may_fit {
                 self.evict(room.store, lacking)?;
             }
@@ -428,7 +441,7 @@ impl Cache {
             } else if !may_fit || in_use <= room.held {
                 break;
             }
-            while self.trees_in_use() >= in_use {
+            while count_in_use() >= in_use {
                 room.run.flags.require_wanted()?;
                 thread::park_timeout(TICK);
             }
@@ -456,7 +469,7 @@ impl Cache {
     /// Removes what was used least recently, until nothing is `lacking` or nothing is left.
     fn evict(&self, store: &Store, lacking: impl Fn() -> io::Result<u64>) -> io::Result<()> {
         if lacking()? > 0 {
-            self.pieces.clear()?;
+            self.pieces.clear();
         }
         while let bytes @ 1.. = lacking()? {
             if !store.evict(bytes)? && !self.drop_tree() {

@@ -96,12 +96,14 @@ impl Source {
         let end = file.len.min(offset.saturating_add(len as u64));
         let mut bytes = Vec::new();
         let mut position = offset;
+        let key = self.key_of(file);
         while position < end {
             let skipped = position % PIECE_BYTES as u64;
             let len = (end - position).min(PIECE_BYTES as u64 - skipped) as usize;
-            let key = self.key_of(file, position - skipped);
             let cache = self.cache.as_ref();
-            match cache.and_then(|(cache, _)| cache.pieces.read(key, skipped, len)) {
+            match cache
+                .and_then(|(cache, _)| cache.pieces.read(key, position - skipped, skipped, len))
+            {
                 Some(cached) => bytes.extend_from_slice(&cached),
                 None => {
                     let window = self.window_at(file, position - skipped, flags)?;
@@ -131,10 +133,10 @@ impl Source {
         }
     }
 
-    fn key_of(&self, file: Listed<'_>, offset: u64) -> Hash {
+    fn key_of(&self, file: Listed<'_>) -> Hash {
         let Version { id, is_settled } = file.version;
         let salt = if is_settled { 0 } else { self.salt };
-        Hash::of(format!("{id} {} {offset} {salt}", file.len).as_bytes())
+        Hash::of(format!("{id} {} {salt}", file.len).as_bytes())
     }
 
     /// A window with the piece that begins at `offset`.
@@ -173,8 +175,10 @@ impl Source {
             && self.folders.room_on_disk()? > bytes.len() as u64
         {
             for (number, piece) in bytes.chunks(PIECE_BYTES).enumerate() {
-                let key = self.key_of(file, offset + (number * PIECE_BYTES) as u64);
-                cache.pieces.add(key, piece, *limit);
+                let offset = offset + (number * PIECE_BYTES) as u64;
+                cache
+                    .pieces
+                    .add(self.key_of(file), file, offset, piece, *limit);
             }
         }
         self.windows.truncate(WINDOWS_MAX - 1);

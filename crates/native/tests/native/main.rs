@@ -67,6 +67,7 @@ fn main() -> ExitCode {
         mount::a_task_starts_while_the_device_mounts_a_disk,
         mount::only_what_a_task_reads_crosses_the_line_and_only_once,
         mount::tasks_that_share_a_mount_notice_nothing_of_each_other,
+        mount::a_whole_cached_file_is_read_from_the_disk_while_it_is_the_owners,
         mount::a_miss_fails_the_task_whatever_its_exit_code,
         mount::python_misses_what_it_lists_or_imports_and_nothing_else,
         mount::an_editable_install_names_the_folder_that_it_lacks,

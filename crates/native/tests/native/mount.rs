@@ -120,6 +120,36 @@ pub fn tasks_that_share_a_mount_notice_nothing_of_each_other() {
     }
 }
 
+pub fn a_whole_cached_file_is_read_from_the_disk_while_it_is_the_owners() {
+    let lab = Lab::new(
+        "mkdir -p data/old; cd data; head -c 4M /dev/urandom | tee same changed gone old/a >swapped
+         chmod 750 . same; touch -d 2020-01-01 same",
+    );
+    let newest = lab.ana.path("data/swapped").metadata().unwrap();
+    wait_until(|| newest.modified().unwrap().elapsed().unwrap().as_secs() > 2);
+    let look = "find data -printf '%p %y %m %T@\\n' | sort; find data -type f | sort | xargs cksum
+                ls data/gone data/old/a 2>&1 | cat";
+    let assert_same = || {
+        let there = lab.ben.run(lab.task(&["."], look));
+        assert_eq!(there.unwrap(), shell(&lab.ana, look));
+    };
+    assert_same();
+    // The daemon's own files have one name each.
+    let links = lab.task(&["."], "stat -c %h data/same data/old/a");
+    assert_eq!(lab.ben.run(links).unwrap(), "2\n2\n");
+    assert_same();
+
+    let append = lab.returning(&["."], &["data/same"], "echo >>data/same; wc -c <data/same");
+    assert_eq!(lab.ben.run(append).unwrap(), "4194305\n");
+    lab.ben
+        .assert_fails(lab.task(&["."], "echo >>data/same"), "would be lost");
+    shell(
+        &lab.ana,
+        "cd data; echo new | dd of=changed conv=notrunc 2>&1; rm -r gone old swapped; mkdir swapped",
+    );
+    assert_same();
+}
+
 pub fn a_miss_fails_the_task_whatever_its_exit_code() {
     let lab = Lab::new(
         "mkdir -p in/.git refs big out; echo 1 | tee out/a out/b in/a in/.env in/.git/HEAD refs/a refs/b other .env

@@ -6,9 +6,13 @@ jobs      Twelve jobs of one task, beside one job of twelve tasks. The caller an
           two slots each.
 commands  Short commands, and commands of unequal length, beside HyperQueue. Both are warm. We
           confine each command and return its output, and HyperQueue does neither.
+          In `short_sending`, ours also get a sent file. HyperQueue would rely on a shared disk.
+reading   The processor seconds of `import numpy` and of reading a large file, once a lender has
+          them: in a lent folder, sent ahead, and sent on demand. They count both daemons and all
+          their processes, less those of a task that does nothing.
 
-Except for `jobs`, the caller's own device runs nothing. It needs the wheel, requirements.txt and
-bubblewrap.
+Except for `jobs`, the caller's own device runs nothing. It needs the wheel, requirements.txt,
+bubblewrap and access to /dev/fuse.
 """
 
 import argparse
@@ -18,7 +22,9 @@ import json
 import math
 import os
 import random
+import shutil
 import statistics
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -27,6 +33,8 @@ from pathlib import Path
 
 import hyperqueue  # type: ignore[import-not-found]
 import local_ray
+import numpy as np
+import psutil  # type: ignore[import-untyped]
 from daemons import Daemon, unprivileged, until
 from hyperqueue.cluster import LocalCluster, WorkerConfig  # type: ignore[import-not-found]
 from local_ray import ray
@@ -34,10 +42,12 @@ from local_ray import ray
 import pocketmesh
 
 Map = Callable[[Callable[[int], int], range], list[int]]
-Sweep = Callable[[str, Sequence[str]], float]
-"""Runs a program once with each of these arguments, and returns the seconds that all took."""
+Sweep = Callable[[str, Sequence[str], bool], float]
+"""Runs a program once with each of these arguments, perhaps with a sent file, and returns the
+seconds that all took."""
 
 SMALL_JOBS = 12
+MIB = 1 << 20
 
 SET_UP = {
     "ray": {"caller": ["ray start --head"], "each device": ["ray start --address HEAD:6379"]},
@@ -56,7 +66,9 @@ def on_ray(devices: int, slots: int) -> Iterator[Map]:
 
 
 @contextlib.contextmanager
-def pool(devices: int, slots: int, own_slots: int = 0) -> Iterator[Daemon]:
+def pool(
+    devices: int, slots: int, own_slots: int = 0, loan: Sequence[object] = ()
+) -> Iterator[Daemon]:
     """Yields the caller, once it has all its lenders."""
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
@@ -73,7 +85,7 @@ def pool(devices: int, slots: int, own_slots: int = 0) -> Iterator[Daemon]:
         for lender in lenders:
             lender.set("provide.cores", slots)
             lender.launch_on_loopback("-q", "--dedicated", near=caller)
-            lender.cli("lend", caller.id, "--yes")
+            lender.cli("lend", caller.id, *loan, "--yes")
         caller.cli("trust", *(lender.id for lender in lenders))
         client = pocketmesh.Client(caller.home)
         until(lambda: client.get("/v1/native")["lent_slots"] == devices * slots)
@@ -90,11 +102,12 @@ def on_lenders(devices: int, slots: int) -> Iterator[Map]:
 
 @contextlib.contextmanager
 def sweeps_on_lenders(devices: int, slots: int) -> Iterator[Sweep]:
-    def sweep(program: str, arguments: Sequence[str]) -> float:
+    def sweep(program: str, arguments: Sequence[str], sends: bool) -> float:
         rows = caller.home.with_name("rows.csv")
         rows.write_text("\n".join(["argument", *arguments]))
+        sent = ["--send", rows] if sends else []
         began = time.perf_counter()
-        ran = caller.cli("run", "--native", "--rows", rows, "--", program, "{argument}")
+        ran = caller.cli("run", "--native", "--rows", rows, *sent, "--", program, "{argument}")
         seconds = time.perf_counter() - began
         assert program != "echo" or ran.stdout.split() == list(arguments)
         return seconds
@@ -105,7 +118,7 @@ def sweeps_on_lenders(devices: int, slots: int) -> Iterator[Sweep]:
 
 @contextlib.contextmanager
 def sweeps_on_hyperqueue(devices: int, slots: int) -> Iterator[Sweep]:
-    def sweep(program: str, arguments: Sequence[str]) -> float:
+    def sweep(program: str, arguments: Sequence[str], _sends: bool) -> float:
         job = hyperqueue.Job(default_workdir=folder)
         tasks = [job.program([program, it], stdout=None, stderr=None) for it in arguments]
         # Its Python client asks only once a second whether a job has ended, so a task tells when.
@@ -203,16 +216,18 @@ def in_order_seconds(lengths: Sequence[float], slots: int) -> float:
 def compare_commands(args: argparse.Namespace) -> None:
     slots = args.devices * args.slots
     lengths = unequal_lengths(args.calls, args.seconds)
+    numbers = list(map(str, range(args.short_commands)))
     works = {
-        "short": ("echo", list(map(str, range(args.short_commands)))),
-        "unequal": ("sleep", list(map(str, lengths))),
+        "short": ("echo", numbers, False),
+        "short_sending": ("echo", numbers, True),
+        "unequal": ("sleep", list(map(str, lengths)), False),
     }
     systems = {"hyperqueue": sweeps_on_hyperqueue, "pocketmesh": sweeps_on_lenders}
     times = {}
     for name, system in systems.items():
         with system(args.devices, args.slots) as sweep:
             # Reaches every slot, so that no device starts cold.
-            sweep("sleep", ["1"] * slots)
+            sweep("sleep", ["1"] * slots, True)
             times[name] = {
                 work: [round(sweep(*commands), 3) for _ in range(args.rounds)]
                 for work, commands in works.items()
@@ -223,12 +238,85 @@ def compare_commands(args: argparse.Namespace) -> None:
     print(json.dumps({"unequal_in_order_seconds": in_order, "ratio_to_hyperqueue": ratios}))
 
 
+def fill_project(project: Path, mebibytes: int) -> None:
+    project.chmod(0o755)
+    for package in Path(np.__file__).parents[1].glob("numpy*"):
+        shutil.copytree(package, project / "site-packages" / package.name)
+    with (project / "large").open("wb") as file:
+        file.writelines(random.Random(0).randbytes(MIB) for _ in range(mebibytes))
+    # Only a large folder is sent on demand.
+    with (project / "unread").open("wb") as file:
+        file.truncate(1024 * MIB)
+    # A lender caches no file that has only just been written.
+    time.sleep(3)
+
+
+def processor_seconds() -> float:
+    """Of the processes that this one has started and that still run, with their ended children."""
+    seconds = 0.0
+    for process in psutil.Process().children(recursive=True):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            times = process.cpu_times()
+            seconds += times.user + times.system + times.children_user + times.children_system
+    return seconds
+
+
+def cost_of(caller: Daemon, args: argparse.Namespace, *flags: object, line: str) -> float:
+    """The median processor seconds of one task, after a job that has filled the cache."""
+    costs = []
+    for tasks in [1, *[args.reads] * args.rounds]:
+        before = processor_seconds()
+        caller.cli("run", "--native", "--range", f"0..{tasks}", *flags, "--", "sh", "-ec", line)
+        costs.append((processor_seconds() - before) / tasks)
+    return statistics.median(costs[1:])
+
+
+def compare_reading(args: argparse.Namespace) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        project = Path(folder)
+        fill_project(project, args.mebibytes)
+        packages, large = project / "site-packages", project / "large"
+        python = f"OPENBLAS_NUM_THREADS=1 PYTHONPATH={packages} {Path(sys.executable).resolve()}"
+        lines = {
+            "import_numpy": f"{python} -BP -c 'import numpy'",
+            "read": f"dd if={large} of=/dev/null bs=1M status=none",
+        }
+        ways: dict[str, tuple[list[object], list[object]]] = {
+            "plain": (["--folder", project], []),
+            "ahead": ([], ["--send", packages, "--send", large]),
+            "on_demand": ([], ["--send", project]),
+        }
+        costs = {}
+        for way, (loan, flags) in ways.items():
+            with pool(devices=1, slots=1, loan=["--disk", "8GiB", *loan]) as caller:
+                empty = cost_of(caller, args, *flags, line="true")
+                costs[way] = {
+                    work: round(cost_of(caller, args, *flags, line=line) - empty, 3)
+                    for work, line in lines.items()
+                }
+            report = {
+                "way": way,
+                "cpu_seconds": costs[way],
+                "empty_task": round(empty, 3),
+            }
+            print(json.dumps(report), flush=True)
+    # At a tiny size, a cost may round to nothing.
+    plain = {work: max(cost, 0.001) for work, cost in costs.pop("plain").items()}
+    ratios = {way: {it: round(costs[way][it] / plain[it], 2) for it in lines} for way in costs}
+    print(json.dumps({"ratio_to_plain": ratios}))
+
+
 def ratio_of(ours: Sequence[float], theirs: Sequence[float]) -> float:
     return round(statistics.median(ours) / statistics.median(theirs), 3)
 
 
 def main() -> None:
-    works = {"calls": compare_calls, "jobs": compare_jobs, "commands": compare_commands}
+    works = {
+        "calls": compare_calls,
+        "jobs": compare_jobs,
+        "commands": compare_commands,
+        "reading": compare_reading,
+    }
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -240,7 +328,9 @@ def main() -> None:
     parser.add_argument("--pause", type=float, default=15, help="seconds before the first map")
     parser.add_argument("--short-commands", type=int, default=2000)
     parser.add_argument("--job-seconds", type=float, default=15, help="of each task of `jobs`")
-    parser.add_argument("--rounds", type=int, default=3, help="of `jobs` and `commands`")
+    parser.add_argument("--rounds", type=int, default=3, help="of all but `calls`")
+    parser.add_argument("--mebibytes", type=int, default=1024, help="of the file of `reading`")
+    parser.add_argument("--reads", type=int, default=10, help="tasks in each of its rounds")
     args = parser.parse_args()
     names = args.works.split(",")
     if unknown := set(names) - set(works):

@@ -1,7 +1,8 @@
 //! Shows a task its owner's folders at their own paths. specs/protocol/sent.md §2.
 //!
 //! The kernel's overlay joins three layers: what the task writes, the trees of the files that have
-//! travelled ahead, and a read-only file system of the daemon's for all else.
+//! travelled ahead, and a read-only file system of the daemon's for all else. Below that may lie
+//! cached files, which only save it the work of reading them.
 //!
 //! | file | owns |
 //! | --- | --- |

@@ -75,7 +75,7 @@ impl Layer {
             let time = UNIX_EPOCH.checked_add(listed.modified);
             file.set_modified(time.ok_or(io::ErrorKind::InvalidData)?)?;
             // The daemon must be able to read it.
-            file.set_permissions(Permissions::from_mode(listed.mode & 0o777 | 0o400))
+            file.set_permissions(Permissions::from_mode((listed.mode & 0o777) | 0o400))
         };
         let Kind::File(Some(version)) = listed.kind else {
             return false;

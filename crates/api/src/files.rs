@@ -3,6 +3,7 @@
 use pocketmesh_types::{BlobId, Lookups};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A file that every task of a job finds under `/in`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +41,25 @@ pub struct OutputLink {
     pub target: String,
 }
 
+/// What a native task found at a path that it then removed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Seen {
+    Folder,
+    /// A symbolic link with this target.
+    Link(String),
+    /// A file with these bytes.
+    Content {
+        blob: BlobId,
+        len: u64,
+    },
+    /// A file of this length, last written so many nanoseconds after 1970.
+    Stamp {
+        len: u64,
+        modified_ns: u64,
+    },
+}
+
 /// The files that one task left under `/out`: one line of a job's file list. A native task with
 /// many thousands of files has several lines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -53,6 +73,17 @@ pub struct TaskFiles {
     /// The paths of empty folders.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub folders: Vec<String>,
+    /// Those of them that a native task has added to a sent working folder, to which they return.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_folders: Vec<String>,
+    /// The paths that a native task has removed. Remove one only if it lies in a returned path, and
+    /// is still as the task saw it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub removed: BTreeMap<String, Seen>,
+    /// The permissions that a native task has set for returned and added files and folders. No umask
+    /// applies to them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub modes: BTreeMap<String, u32>,
     /// If the task has succeeded: the paths that its job wants back below the working folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub returned: Vec<String>,

@@ -4,7 +4,7 @@
 //! open folder to the next, and follows no link.
 
 use pocketmesh_io::files::unless_absent;
-use pocketmesh_types::folder::time_from_nanos;
+use pocketmesh_types::{BlobId, Hash, Output, folder::time_from_nanos};
 use rustix::{
     fs::{
         AtFlags, Dir, FileType, Mode, OFlags, Stat, linkat, mkdirat, openat, readlinkat, statat,
@@ -37,6 +37,8 @@ const ENTRIES_MAX: u64 = 1_000_000;
 const LISTING_BYTES_MAX: usize = 128 << 20;
 /// What even an empty file counts for.
 pub const BLOCK_BYTES: u64 = 4096;
+/// The bits of a mode that travel.
+pub const PERMISSIONS: u32 = 0o777;
 /// Below a root, [`remove`] enters no longer path.
 const PATH_BYTES_MAX: usize = 256;
 
@@ -52,6 +54,13 @@ pub struct Entry {
     pub len: u64,
     pub modified_ns: i128,
     pub changed_ns: i128,
+}
+
+impl Entry {
+    pub fn permissions(&self) -> u32 {
+        let mode: u32 = self.mode.as_raw_mode() as _;
+        mode & PERMISSIONS
+    }
 }
 
 impl From<&Stat> for Entry {
@@ -145,6 +154,16 @@ pub fn open(root: &Path, path: &Path) -> io::Result<File> {
         return Err(io::Error::other("it is not a regular file"));
     }
     Ok(file)
+}
+
+/// The hash and the length of a plain file.
+pub fn content(root: &Path, path: &Path) -> io::Result<Output> {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update_reader(open(root, path)?)?;
+    Ok(Output {
+        id: BlobId(Hash(hasher.finalize().into())),
+        len: hasher.count(),
+    })
 }
 
 /// Creates an executable file and its folders, in place of any file or link of that name.

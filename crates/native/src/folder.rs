@@ -89,6 +89,12 @@ impl TaskFolder {
         }
     }
 
+    /// The mode that a task's umask gives a new folder or program.
+    pub fn usual_mode(&self) -> u32 {
+        let made = self.original.get(Path::new(TEMPORARY));
+        made.map_or(0o755, Entry::permissions)
+    }
+
     /// Adds a file. A tree has no modes, so each file may be a program.
     pub fn write(&self, name: &str, mut bytes: impl Read) -> io::Result<Entry> {
         let mut file = files::create(self.path(), name.as_ref())?;

@@ -50,6 +50,7 @@ pub use confinement::{
 };
 pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use mount::can_mount;
+pub use outputs::{Changes, Seen};
 pub use progress::Progress;
 pub use runner::{Lane, Runner};
 pub use task::{Blobs, Ended, OnCheckpoint, Setup, Tap, Task};

@@ -1,5 +1,9 @@
 //! Takes the files that a task returns. specs/protocol/sent.md §4.
 
+mod changes;
+
+pub use changes::{Changes, Seen};
+
 use crate::{
     checkpoints,
     files::{self, Listing},
@@ -37,6 +41,9 @@ pub struct Written {
     listing: Listing,
     /// Where each is below the root, if not at that path.
     sources: BTreeMap<PathBuf, PathBuf>,
+    /// The modes of those that take the place of their owner's.
+    modes_before: BTreeMap<PathBuf, u32>,
+    changes: Changes,
     /// The returned paths that were sent too, and so need not be written.
     kept: BTreeSet<String>,
     /// The first change that cannot return.
@@ -49,6 +56,8 @@ impl Written {
             root,
             listing: Listing::new(),
             sources: BTreeMap::new(),
+            modes_before: BTreeMap::new(),
+            changes: Changes::default(),
             kept: BTreeSet::new(),
             refusal: None,
         }
@@ -67,9 +76,23 @@ impl Written {
         Ok(written)
     }
 
-    pub fn add(&mut self, path: PathBuf, source: PathBuf, found: files::Entry) {
+    pub fn add(
+        &mut self,
+        path: PathBuf,
+        source: PathBuf,
+        found: files::Entry,
+        mode_before: Option<u32>,
+    ) {
+        if let Some(mode) = mode_before {
+            self.modes_before.insert(path.clone(), mode);
+        }
         self.sources.insert(path.clone(), source);
         self.listing.insert(path, found);
+    }
+
+    pub fn remove(&mut self, path: &Path, seen: Seen) {
+        let path = path.display().to_string();
+        self.changes.removed.insert(path, seen);
     }
 
     pub fn keep(&mut self, returned: &str) {
@@ -78,6 +101,18 @@ impl Written {
 
     pub fn refuse(&mut self, fault: Fault) {
         self.refusal.get_or_insert(fault);
+    }
+
+    /// The mode of an entry, if the task has set it. With `usual`, its umask makes folders.
+    fn mode_set(&self, path: &Path, found: &files::Entry, usual: u32) -> Option<u32> {
+        let mode = found.permissions();
+        let is_set = match (found.kind, self.modes_before.get(path)) {
+            (FileType::Directory | FileType::RegularFile, Some(before)) => mode != *before,
+            (FileType::Directory, None) => mode != usual,
+            (FileType::RegularFile, None) => mode != usual && mode != usual & 0o666,
+            _ => false,
+        };
+        is_set.then_some(mode)
     }
 
     fn source_of<'a>(&'a self, path: &'a Path) -> &'a Path {
@@ -164,6 +199,7 @@ pub fn take(
     blobs: &dyn Blobs,
 ) -> Result<Taken, Fault> {
     let refusal = written.refusal.take();
+    let mut changes = std::mem::take(&mut written.changes);
     let Written { root, listing, .. } = &written;
     let mut outline = Outline::default();
     let mut sources = BTreeMap::new();
@@ -191,7 +227,13 @@ pub fn take(
             }
             continue;
         }
-        let path = match wanted.may_add && !is_returned && below_out.is_none() {
+        let is_added = wanted.may_add && !is_returned && below_out.is_none();
+        if (is_returned || is_added)
+            && let Some(mode) = written.mode_set(source, found, place.usual_mode())
+        {
+            changes.modes.insert(path.display().to_string(), mode);
+        }
+        let path = match is_added {
             true => Path::new(folder::ADDED).join(path),
             false => path.into(),
         };
@@ -199,17 +241,9 @@ pub fn take(
         outline.add(root, source, &path, found);
         sources.insert(path, source);
     }
-    if outline.bytes() > wanted.bytes_max {
-        return Err(Fault::output_limit(wanted.bytes_max));
-    }
-    // Another run would end the same way, perhaps after days.
-    if outline.bytes() > blobs.quota() {
-        return Err(refused(io::Error::other(format!(
-            "they take {}, and this device can store only {}; its owner can raise `storage.quota`",
-            Size(outline.bytes()),
-            Size(blobs.quota())
-        ))));
-    }
+    let changes = changes.to_text();
+    let bytes = outline.bytes().saturating_add(changes.len() as u64);
+    wanted.require_room(bytes, blobs)?;
     for (path, entry) in &mut outline.entries {
         if let Entry::File(File { content, .. }) = entry {
             let source = sources[Path::new(path)];
@@ -218,6 +252,7 @@ pub fn take(
             files::unlink(root, source, FileType::RegularFile).map_err(refused)?;
         }
     }
+    add_changes(&mut outline, &changes, blobs)?;
     add_checkpoint(&mut outline, wanted);
     let is_missing =
         |path: &&String| !listing.contains_key(Path::new(path)) && !written.kept.contains(*path);
@@ -230,14 +265,32 @@ pub fn take(
 }
 
 impl Wanted<'_> {
+    fn require_room(&self, bytes: u64, blobs: &dyn Blobs) -> Result<(), Fault> {
+        if bytes > self.bytes_max {
+            return Err(Fault::output_limit(self.bytes_max));
+        }
+        // Another run would end the same way, perhaps after days.
+        if bytes > blobs.quota() {
+            return Err(refused(io::Error::other(format!(
+                "they take {}, and this device can store only {}; its owner can raise \
+                 `storage.quota`",
+                Size(bytes),
+                Size(blobs.quota())
+            ))));
+        }
+        Ok(())
+    }
+
     /// Whether something outside `out/` is a result. A resident process still needs its files.
     fn takes_stray(&self, path: &Path, found: &files::Entry) -> bool {
         let is_scratch = path.starts_with(TEMPORARY)
             || (self.native.checkpoints && path.starts_with(checkpoints::FOLDER))
             || path.iter().any(|name| name == "__pycache__");
+        // In its owner's folder, a task's links and empty folders are results too.
+        let is_at_home = self.native.sent.iter().any(|sent| sent.alias.is_none());
         !self.native.resident
             && !is_scratch
-            && (found.kind.is_file() || (self.may_add && found.kind.is_symlink()))
+            && (found.kind.is_file() || (is_at_home && path != Path::new(OUT)))
     }
 
     /// The returned path that takes the place of something at `path` in `out/`.
@@ -271,13 +324,21 @@ fn is_copied(written: &Written, path: &Path) -> io::Result<bool> {
             .filter(|found| found.kind.is_file());
         file.map(|file| file.len)
     };
-    let hash = |path: &Path| {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update_reader(files::open(&written.root, written.source_of(path))?)?;
-        io::Result::Ok(hasher.finalize())
-    };
+    let hash = |path: &Path| files::content(&written.root, written.source_of(path));
     let copy = Path::new(OUT).join(path);
     Ok(len(path).is_some() && len(path) == len(&copy) && hash(path)? == hash(&copy)?)
+}
+
+fn add_changes(outline: &mut Outline, text: &str, blobs: &dyn Blobs) -> io::Result<()> {
+    if !text.is_empty() {
+        let file = File {
+            content: blobs.save(&mut text.as_bytes(), text.len() as u64)?,
+            ..File::default()
+        };
+        let path = Changes::FILE.into();
+        outline.entries.insert(path, Entry::File(file));
+    }
+    Ok(())
 }
 
 fn add_checkpoint(outline: &mut Outline, wanted: &Wanted<'_>) {

@@ -22,7 +22,11 @@ use crate::context::Context;
 use crate::format::terminal::one_line;
 use crate::job::custody::{self, Ticket};
 use crate::job::layout::Outputs;
-use crate::job::result_folder::{ResultFolder, misses::Misses, returned};
+use crate::job::result_folder::{
+    ResultFolder,
+    misses::Misses,
+    returned::{self, Returned},
+};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::ui::activity::Activity;
 use crate::{
@@ -448,9 +452,8 @@ pub async fn fetch(
             .await
             .map_err(way_back)?,
     }
-    if let Some(home) = home.filter(|_| returned.written > 0) {
-        let written = quantity::count(returned.written, "file");
-        context.note(row("wrote", format!("{written} below {}", one_line(&home))));
+    if let Some(home) = &home {
+        note_returned(context, returned, home);
     }
     if dir.is_none() && files > 0 {
         let files = quantity::count(files, "file");
@@ -465,7 +468,7 @@ pub async fn fetch(
         let _ = client.call(MARK_FETCHED, id).await;
     }
     let exit = match verdict(context, &report, which, told) {
-        Exit::Complete if returned.left_out > 0 => Exit::Partial,
+        Exit::Complete if !returned.is_whole() => Exit::Partial,
         exit => exit,
     };
     // The daemon counts a task with a miss as a success, so it would not run that again.
@@ -481,6 +484,15 @@ pub async fn fetch(
         context.note(format!("after a fix: `{rerun}`"));
     }
     Ok(retracted::verdict(report.retracted.as_ref(), exit))
+}
+
+fn note_returned(context: &Context, returned: Returned, home: &str) {
+    for (deed, count) in [("wrote", returned.written), ("removed", returned.removed)] {
+        if count > 0 {
+            let files = quantity::count(count, "file");
+            context.note(row(deed, format!("{files} below {}", one_line(home))));
+        }
+    }
 }
 
 /// The report of a job, and its standard output if the daemon has `sent` that with the job's end.

@@ -225,7 +225,8 @@ impl FreshFolder {
         Ok(())
     }
 
-    fn sync(&self) -> Result<(), Error> {
+    /// Waits until the closed files are on disk.
+    pub fn sync(&self) -> Result<(), Error> {
         let mut files = self.unsynced.take();
         let share = files.len().div_ceil(SYNC_THREADS).max(1);
         let sync_all = |files: &mut [NewFile]| files.iter_mut().try_for_each(NewFile::sync);

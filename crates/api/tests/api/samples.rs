@@ -276,12 +276,9 @@ pub fn task_files(index: u64) -> TaskFiles {
         is_added: false,
     });
     TaskFiles {
-        lookups: None,
         index,
         files: files.collect(),
-        folders: Vec::new(),
-        links: Vec::new(),
-        returned: Vec::new(),
+        ..TaskFiles::default()
     }
 }
 

@@ -238,7 +238,9 @@ pub fn a_change_returns_or_fails_the_task() {
             ("echo 2 >work/log", "--return work/log"),
             ("rm work/log", "deleted"),
             ("mv work/log work/moved", "deleted"),
-            ("rm -r work/in; mkdir work/in", "--return work/in"),
+            ("rm -r work/in; mkdir work/in", "--return work/in`"),
+            ("chmod +x work/log", "changed the mode of"),
+            ("chmod 700 work/in", "--return work/in`"),
             ("touch ../beside", "only paths below the working folder"),
         ] {
             lab.ben.assert_fails(lab.task(&[sent], line), said);
@@ -250,7 +252,11 @@ pub fn a_change_returns_or_fails_the_task() {
         let task = lab.returning(&[sent], &["work/log", "work/in", "results/a"], line);
         assert_eq!(files_of(&lab, task), ["b", "results/a", "work/log"]);
     }
-    assert_eq!(files_of(&lab, lab.task(&["work"], "touch new")), ["new"]);
+    let line = "touch new; mkdir work/empty";
+    assert_eq!(
+        files_of(&lab, lab.task(&["work"], line)),
+        ["new", "work/empty"]
+    );
     assert_eq!(
         files_of(&lab, lab.task(&["."], "touch new")),
         [".pocketmesh-added/new"]

@@ -1,8 +1,9 @@
 //! Trees of files in the blob store. The list of a tree and its files are ordinary blobs.
 
 use pocketmesh_blobs::{Store, store::GetError};
+use pocketmesh_native::Changes;
 use pocketmesh_types::tree::{Tree, TreeError};
-use pocketmesh_types::{BlobId, Folder, Hash, Output, limits};
+use pocketmesh_types::{BlobId, Folder, Hash, Lookups, Output, limits};
 use std::io;
 
 /// Why a tree cannot be read.
@@ -47,6 +48,11 @@ pub fn read_folder(store: &Store, list: Output) -> Result<Folder, ReadError> {
     let bytes = store.get(list.id, list.len.min(limits::FOLDER_LIST_BYTES_MAX))?;
     let text = str::from_utf8(&bytes).map_err(|_| ReadError::Text(list.id))?;
     Folder::from_text(text).map_err(|error| ReadError::List(list.id, error))
+}
+
+/// The number of entries in a task's outputs, without the files in which we describe its run.
+pub fn count_left(outputs: &Folder) -> u64 {
+    Lookups::files_besides(outputs) - u64::from(outputs.entries().contains_key(Changes::FILE))
 }
 
 /// The files of a tree or a folder. None if its list cannot be read.

@@ -14,15 +14,19 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
-    Answer, Failure, InputFile, OutputFile, Refusal, TaskFiles, endpoint::Items, files::OutputLink,
+    Answer, Failure, InputFile, OutputFile, Refusal, TaskFiles,
+    endpoint::Items,
+    files::{OutputLink, Seen},
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_native::{self as native, Changes};
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{
     JobId, JobSpec, Lookups, Native, Output, TaskIndex,
     folder::{ADDED, Entry},
+    limits::FOLDER_LIST_BYTES_MAX,
     placeholder::Row,
 };
 use std::{
@@ -181,6 +185,11 @@ impl Returns {
         paths.filter(|_| result.outcome.is_some_and(|it| job.is_success(it.exit)))
     }
 
+    /// Whether the removals and modes of this result count.
+    fn may_change(&self, result: &FinalTask) -> bool {
+        self.0.as_ref().is_some_and(|(job, _)| job.is_native()) && self.of_result(result).is_some()
+    }
+
     /// Whether the new files of this result may join those of the working folder.
     fn may_add(&self, result: &FinalTask) -> bool {
         let native = self.0.as_ref().and_then(|(job, _)| job.native.as_ref());
@@ -197,31 +206,29 @@ fn lines_of(
 ) -> io::Result<Vec<TaskFiles>> {
     let list = result.outcome.map(|it| it.files).unwrap_or_default();
     let folder = outlast(|| trees::read_folder(store, list))?;
-    let empty = TaskFiles {
+    let mut lines = Lines::like(TaskFiles {
         index: first_index.saturating_add(u64::from(result.task)),
         returned: returns.of_result(result).unwrap_or_default(),
         ..TaskFiles::default()
-    };
-    let mut lines = Vec::new();
-    let mut line = empty.clone();
-    let mut bytes = 0;
+    });
     let may_add = returns.may_add(result);
     let entries = folder.entries().iter().map(|(path, entry)| {
         let added = path.strip_prefix(ADDED).and_then(|it| it.strip_prefix('/'));
         let is_added = may_add && added.is_some();
         (added.unwrap_or(path).to_owned(), (entry.clone(), is_added))
     });
+    let mut changes = Changes::default();
     for (path, (entry, is_added)) in BTreeMap::from_iter(entries) {
-        if bytes > LINE_BYTES {
-            lines.push(std::mem::replace(&mut line, empty.clone()));
-            bytes = 0;
-        }
-        bytes += ENTRY_BYTES + path.len();
         match entry {
-            Entry::File(file) if path == Lookups::FILE => {
-                line.lookups = Some(read_lookups(store, file.content)?);
+            Entry::File(file) if path == Changes::FILE => {
+                if returns.may_change(result) {
+                    changes = read_changes(store, file.content)?;
+                }
             }
-            Entry::File(file) => line.files.push(OutputFile {
+            Entry::File(file) if path == Lookups::FILE => {
+                lines.with_room(path.len()).lookups = Some(read_lookups(store, file.content)?);
+            }
+            Entry::File(file) => lines.with_room(path.len()).files.push(OutputFile {
                 is_added: is_added && added::is_data(&path, file.mode),
                 path,
                 blob: file.content.id,
@@ -230,14 +237,75 @@ fn lines_of(
                 modified_ns: file.modified.map(|time| time.as_nanos() as u64),
             }),
             Entry::Link(target) => {
-                bytes += target.len();
+                let line = lines.with_room(path.len() + target.len());
                 line.links.push(OutputLink { path, target });
             }
-            Entry::Folder => line.folders.push(path),
+            Entry::Folder => {
+                let line = lines.with_room(2 * path.len());
+                if is_added && added::is_data(&path, None) {
+                    line.added_folders.push(path.clone());
+                }
+                line.folders.push(path);
+            }
         }
     }
-    lines.extend((bytes > 0).then_some(line));
-    Ok(lines)
+    lines.add_changes(changes);
+    Ok(lines.all)
+}
+
+/// The lines of one task.
+struct Lines {
+    empty: TaskFiles,
+    all: Vec<TaskFiles>,
+    /// What the last of them takes.
+    bytes: usize,
+}
+
+impl Lines {
+    fn like(empty: TaskFiles) -> Self {
+        Self {
+            empty,
+            all: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// The line for an entry with so many bytes of paths.
+    fn with_room(&mut self, bytes: usize) -> &mut TaskFiles {
+        if self.all.is_empty() || self.bytes > LINE_BYTES {
+            self.all.push(self.empty.clone());
+            self.bytes = 0;
+        }
+        self.bytes += ENTRY_BYTES + bytes;
+        self.all.last_mut().expect("there is a line")
+    }
+
+    fn add_changes(&mut self, changes: Changes) {
+        for (path, seen) in changes.removed {
+            let mut bytes = path.len();
+            let seen = match seen {
+                native::Seen::Folder => Seen::Folder,
+                native::Seen::Link(target) => {
+                    bytes += target.len();
+                    Seen::Link(target)
+                }
+                native::Seen::Content(Output { id, len }) => Seen::Content { blob: id, len },
+                native::Seen::Stamp { len, modified } => Seen::Stamp {
+                    len,
+                    modified_ns: modified.as_nanos() as u64,
+                },
+            };
+            self.with_room(bytes).removed.insert(path, seen);
+        }
+        for (path, mode) in changes.modes {
+            self.with_room(path.len()).modes.insert(path, mode);
+        }
+    }
+}
+
+fn read_changes(store: &Store, text: Output) -> io::Result<Changes> {
+    let bytes = outlast(|| store.get(text.id, text.len.min(FOLDER_LIST_BYTES_MAX)))?;
+    Ok(serde_json::from_slice(&bytes)?)
 }
 
 fn read_lookups(store: &Store, text: Output) -> io::Result<Lookups> {
@@ -272,7 +340,7 @@ pub async fn count(
             io::Result::Ok(
                 sum + tree
                     .map_err(io::Error::other)?
-                    .map_or(0, |tree| Lookups::files_besides(&tree)),
+                    .map_or(0, |tree| trees::count_left(&tree)),
             )
         })
     });

@@ -108,7 +108,7 @@ impl TaskLister {
             if let Some(outcome) = result.outcome {
                 fuel = fuel.saturating_add(outcome.fuel.0);
                 let files = outlast(|| trees::read_folder(store, outcome.files)).map_err(text)?;
-                report.files += Lookups::files_besides(&files);
+                report.files += trees::count_left(&files);
                 report.has_lookups |= files.entries().contains_key(Lookups::FILE);
                 if !self.is_reduced {
                     // Opened in any case, to notice if it is gone.

@@ -1,12 +1,15 @@
 //! Writes the paths of `--return` below a job's working folder, and the files that tasks have added
 //! to a sent one. specs/protocol/sent.md §4.
 
+mod changes;
+
 use super::{misses::Misses, task_files};
 use crate::outcome::Error;
 use crate::system::fresh_folder::FreshFolder;
 use crate::{format::terminal::one_line, job::attempts, output};
+use changes::{Changes, Places};
 use futures::StreamExt;
-use pocketmesh_api::{Client, ResultScope, result::LIST_FILES};
+use pocketmesh_api::{Client, ResultScope, TaskFiles, result::LIST_FILES};
 use pocketmesh_types::folder::{self, Entry, Folder, is_within};
 use pocketmesh_types::{BlobId, Hash, Output, UnixTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,13 +24,29 @@ pub struct Returned {
     pub written: u64,
     /// The links that lead to no returned path, and the files that would replace newer work.
     pub left_out: u64,
+    pub removed: u64,
+    /// Those that a task has removed, and that stay.
+    kept: u64,
 }
 
 impl Returned {
+    /// Whether the folder is as a local run would have left it.
+    pub fn is_whole(self) -> bool {
+        self.left_out == 0 && self.kept == 0
+    }
+
     fn leave_out_added(&mut self, path: &str) {
         output::note(one_line(&format!(
             "warning: left out a task's new file {path:?}, because that path is taken: give each \
              task a file of its own, and fetch this one with `job get -o DIR`"
+        )));
+        self.left_out += 1;
+    }
+
+    fn leave_out_older(&mut self, path: &str) {
+        output::note(one_line(&format!(
+            "warning: kept {path:?}, which may have changed since its task ran: remove it and \
+             repeat this command, or fetch the task's file with `job get -o DIR`"
         )));
         self.left_out += 1;
     }
@@ -93,19 +112,6 @@ fn is_written_already(place: &Path, file: &folder::File) -> bool {
         && content_of(place).is_ok_and(|content| content == file.content)
 }
 
-/// Takes a free path in one step, because another command may want it too. Only the `named` folders
-/// on the way may be links.
-fn reserve(folder: &Path, path: &str, named: &BTreeSet<PathBuf>) -> io::Result<()> {
-    for (end, _) in path.match_indices('/') {
-        let above = folder.join(&path[..end]);
-        if above.is_symlink() && !named.contains(&above) {
-            return Err(io::ErrorKind::AlreadyExists.into());
-        }
-        fs::create_dir_all(above)?;
-    }
-    File::create_new(folder.join(path)).map(drop)
-}
-
 /// Writes what the tasks that have succeeded return. Nothing is replaced before all has arrived.
 /// A task without an attempt counts as begun `since` then.
 pub async fn write(
@@ -115,36 +121,80 @@ pub async fn write(
     since: UnixTime,
     misses: &Misses,
 ) -> Result<Returned, Error> {
-    let fresh = FreshFolder::begin_among(folder)?;
-    let mut returned = Returned::default();
+    let mut arrival = Arrival {
+        folder,
+        fresh: FreshFolder::begin_among(folder)?,
+        named: BTreeSet::new(),
+        added: BTreeMap::new(),
+        added_folders: Vec::new(),
+        changes: BTreeMap::new(),
+        returned: Returned::default(),
+    };
     let attempts = attempts::all(client, id, None).await?.into_iter();
     let began = BTreeMap::from_iter(attempts.map(|it| (it.index, it.started)));
-    let mut named = BTreeSet::new();
-    let mut added = BTreeSet::new();
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
-    while let Some(mut list) = lists.next().await.transpose()? {
-        if misses.has(list.index) {
-            continue;
+    while let Some(list) = lists.next().await.transpose()? {
+        if !misses.has(list.index) {
+            // A sandboxed task has no attempt, nor has a result that a rerun has taken over.
+            let began = began.get(&list.index).copied().unwrap_or(since);
+            arrival.fetch(client, list, began).await?;
         }
+    }
+    arrival.finish()
+}
+
+/// The files of a job on their way into its working folder.
+struct Arrival<'a> {
+    folder: &'a Path,
+    fresh: FreshFolder,
+    /// The returned paths and the folders above them, below `folder`.
+    named: BTreeSet<PathBuf>,
+    /// The files that need a free path, each with the index of its task.
+    added: BTreeMap<String, u64>,
+    added_folders: Vec<(String, u64)>,
+    changes: BTreeMap<u64, Changes>,
+    returned: Returned,
+}
+
+impl Arrival<'_> {
+    /// Fetches what one line of a task names.
+    async fn fetch(
+        &mut self,
+        client: &Client,
+        mut list: TaskFiles,
+        began: UnixTime,
+    ) -> Result<(), Error> {
+        let Self {
+            folder,
+            fresh,
+            returned,
+            ..
+        } = self;
+        let index = list.index;
         let roots = std::mem::take(&mut list.returned);
         let above = roots.iter().flat_map(|root| Path::new(root).ancestors());
-        named.extend(above.map(|path| folder.join(path)));
-        // A sandboxed task has no attempt, nor has a result that a rerun has taken over.
-        let began = began.get(&list.index).copied().unwrap_or(since);
+        self.named.extend(above.map(|path| folder.join(path)));
+        let changes = self.changes.entry(index).or_default();
+        changes.take_from(&mut list, &roots, folder)?;
         let new = list.files.iter().filter(|file| file.is_added);
-        let new = BTreeSet::from_iter(new.map(|file| file.path.clone()));
+        let mut new = BTreeSet::from_iter(new.map(|file| file.path.clone()));
+        new.extend(std::mem::take(&mut list.added_folders));
+        let left_out_before = returned.left_out;
         for (path, entry) in task_files::entries(list) {
             let place = folder.join(&path);
+            let is_added = new.contains(&path) && !is_returned(&roots, &path);
             match &entry {
-                Entry::File(file) if new.contains(&path) && !is_returned(&roots, &path) => {
+                Entry::Folder if is_added => self.added_folders.push((path, index)),
+                Entry::File(file) if is_added => {
                     if is_written_already(&place, file) {
                         returned.written += 1;
-                    } else if added.insert(path.clone()) {
-                        task_files::write(client, &fresh, ("", &path), &entry).await?;
+                    } else if *self.added.entry(path.clone()).or_insert(index) == index {
+                        task_files::write(client, fresh, ("", &path), &entry).await?;
                     } else {
                         returned.leave_out_added(&path);
                     }
                 }
+                Entry::File(file) if !is_returned(&roots, &path) => changes.stay(file),
                 _ if !is_returned(&roots, &path) => {}
                 Entry::Link(target) if !leads_into(&roots, &path, target) => {
                     task_files::warn_of_link(&path, target);
@@ -153,29 +203,79 @@ pub async fn write(
                 Entry::File(file) if is_written_since(&place, began) => {
                     if content_of(&place).is_ok_and(|content| content == file.content) {
                         returned.written += 1;
-                        continue;
+                    } else {
+                        returned.leave_out_older(&path);
                     }
-                    output::note(one_line(&format!(
-                        "warning: kept {path:?}, which may have changed since its task ran: remove \
-                         it and repeat this command, or fetch the task's file with `job get -o DIR`"
-                    )));
-                    returned.left_out += 1;
                 }
                 _ => {
-                    task_files::write(client, &fresh, ("", &path), &entry).await?;
+                    task_files::write(client, fresh, ("", &path), &entry).await?;
+                    if let Entry::File(file) = &entry {
+                        changes::keep_mode(&place, &fresh.partial().join(&path), file.mode)?;
+                    }
                     returned.written += 1;
                 }
             }
         }
+        changes.is_incomplete |= returned.left_out > left_out_before;
+        Ok(())
     }
-    for path in added {
-        if reserve(folder, &path, &named).is_ok() {
-            returned.written += 1;
+
+    /// Changes the working folder.
+    fn finish(mut self) -> Result<Returned, Error> {
+        for (path, index) in std::mem::take(&mut self.added) {
+            // This takes the path in one step, because another command may want it too.
+            let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+            let reserved = (self.make_folders(parent))
+                .and_then(|()| File::create_new(self.folder.join(&path)));
+            if reserved.is_err() {
+                self.fresh.remove(&path)?;
+            }
+            self.count_added(path, index, reserved.is_ok());
+        }
+        for (path, index) in std::mem::take(&mut self.added_folders) {
+            let is_made = folder::is_path(&path) && self.make_folders(&path).is_ok();
+            self.count_added(path, index, is_made);
+        }
+        let partial = self.fresh.partial().to_owned();
+        let places = Places {
+            folder: self.folder,
+            partial: &partial,
+            named: &self.named,
+        };
+        self.fresh.sync()?;
+        // First, because a file may take the place of a folder.
+        for changes in self.changes.values() {
+            changes.set_modes_of_files(&places)?;
+            changes.remove(&places, &mut self.returned);
+        }
+        self.fresh.merge(&self.named)?;
+        for changes in self.changes.values() {
+            changes.set_modes_of_folders(&places)?;
+        }
+        Ok(self.returned)
+    }
+
+    /// Makes a folder and those above it. Only the named ones may be links.
+    fn make_folders(&self, path: &str) -> io::Result<()> {
+        let mut place = self.folder.to_owned();
+        for name in path.split_terminator('/') {
+            place.push(name);
+            if place.is_symlink() && !self.named.contains(&place) {
+                return Err(io::ErrorKind::AlreadyExists.into());
+            }
+            fs::create_dir_all(&place)?;
+        }
+        Ok(())
+    }
+
+    fn count_added(&mut self, path: String, index: u64, was_free: bool) {
+        let changes = self.changes.entry(index).or_default();
+        if was_free {
+            self.returned.written += 1;
+            changes.add(path);
         } else {
-            fresh.remove(&path)?;
-            returned.leave_out_added(&path);
+            self.returned.leave_out_added(&path);
+            changes.is_incomplete = true;
         }
     }
-    fresh.merge(&named)?;
-    Ok(returned)
 }

@@ -2,6 +2,7 @@
 
 use super::{device::Device, pair};
 use crate::program::{Ended, assert_contains};
+use crate::rig::{LIMIT, poll};
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
@@ -16,6 +17,21 @@ fn read(device: &Device, path: &str) -> String {
 fn make(device: &Device, script: &str) {
     let ended = device.program("sh").args(["-ec", script]).status();
     assert!(ended.expect("sh runs").success(), "{script}");
+}
+
+/// Runs a line of the shell as a task, from the folder `project`.
+fn run_in_project(device: &Device, flags: &str, script: &str) -> Ended {
+    let line = "cd project; ../pocketmesh --data-dir ../data run --native $0 -- sh -c \"$1\"";
+    let mut shell = device.program("sh");
+    let output = shell.args(["-c", line, flags, script]).output();
+    output.expect("sh runs").into()
+}
+
+/// The paths below a folder, with their kinds, modes and contents.
+fn state_of(device: &Device, folder: &str) -> String {
+    let line = "cd $0; find . -printf '%p %y %m %l\\n' | sort; grep -r '' . | sort";
+    let output = device.program("sh").args(["-c", line, folder]).output();
+    Ended::from(output.expect("sh runs")).succeeds().to_owned()
 }
 
 #[test]
@@ -129,15 +145,7 @@ fn every_device_sees_only_the_hidden_files_that_are_named_or_needed() {
 fn new_files_join_a_sent_working_folder_and_none_is_lost() {
     let (laptop, _server) = pair();
     make(&laptop, "mkdir project; echo 1 >project/a");
-    let run = |flags: &str, script: &str| {
-        let line = "cd project; ../pocketmesh --data-dir ../data run --native --send . $0 -- \
-                    sh -c \"$1\"";
-        let output = laptop
-            .program("sh")
-            .args(["-c", line, flags, script])
-            .output();
-        Ended::from(output.expect("sh runs"))
-    };
+    let run = |flags: &str, script| run_in_project(&laptop, &format!("--send . {flags}"), script);
     let ended = run(
         "",
         "mkdir new; cat a | tee new/copy .profile conftest.py; pwd >where",
@@ -157,6 +165,70 @@ fn new_files_join_a_sent_working_folder_and_none_is_lost() {
         assert_ne!(ended.code, 0);
         assert_contains(&ended.stderr, said);
         assert_eq!(read(&laptop, "project/log"), "line\n");
+    }
+}
+
+#[test]
+fn removals_renames_modes_and_empty_folders_return_as_a_local_run_leaves_them() {
+    let (laptop, _server) = pair();
+    let files = "rm -rf project local; mkdir -p project/d; cd project; echo 0 >gone; cd d
+        mkdir -p tree/deep anew/deep flat moved; ln -s a link
+        for name in a b c e shared .hidden tree/deep/a anew/a anew/deep/a flat/a moved/a; do
+            echo $name >$name
+        done
+        chmod 664 shared; cp -a .. ../../local";
+    let script = "set -e; rm gone; cd d; rm -r a link .hidden tree anew flat e; mv b renamed
+        mkdir -p anew/deep e empty; echo 1 | tee anew/deep/b flat e/a >>shared; mv moved there
+        chmod 775 c; mkdir -m 700 private; chmod 750 .";
+    let adding = format!(
+        "{script}; cd ..; mkdir -m 700 new; mkdir -p new/a/b; echo 1 >new/c; chmod 660 new/c"
+    );
+    for (sent, script) in [("--send d --send gone", script), ("--send .", &adding)] {
+        make(&laptop, files);
+        make(&laptop, &format!("cd local; {script}"));
+        let flags = format!("{sent} --return d --return gone");
+        let ended = run_in_project(&laptop, &flags, script);
+        ended.succeeds();
+        assert_contains(&ended.stderr, "removed 15 files");
+        assert_eq!(state_of(&laptop, "project"), state_of(&laptop, "local"));
+    }
+}
+
+#[test]
+fn no_removal_loses_a_later_change_or_a_file_that_has_moved() {
+    let device = Device::allowed();
+    for sent in ["d", "."] {
+        make(
+            &device,
+            "rm -rf project other; mkdir -p project/d/grown project/d/linked
+             cd project/d; echo 1 | tee edited same grown/a linked/a",
+        );
+        let flags = format!("--id-only --send {sent} --return d");
+        let ended = run_in_project(&device, &flags, "rm -r d/*");
+        let job = ended.succeeds().trim();
+        poll(LIMIT, "the job ends", || {
+            device.json(&format!("job describe {job}"))["summary"]["state"] == "complete"
+        });
+        make(
+            &device,
+            "cd project/d; echo 2 | tee edited grown/b; mv linked ../../other; ln -s ../../other linked",
+        );
+        let said = device.fails("job get {}", &[job]);
+        assert_contains(&said, "kept \"d/edited\", which a task has removed");
+        assert_contains(&said, "kept \"d/grown\"");
+        let kept = ["project/d/edited", "project/d/grown/b", "other/a"];
+        assert_eq!(kept.map(|path| read(&device, path)), ["2\n", "2\n", "1\n"]);
+        for path in ["project/d/same", "project/d/grown/a"] {
+            assert!(!device.place.path(path).exists(), "{path}");
+        }
+
+        // No hidden file returns unnamed, so its old name stays.
+        make(&device, "rm project/d/linked");
+        let flags = format!("--send {sent} --return d");
+        let ended = run_in_project(&device, &flags, "mv d/edited .moved");
+        assert_ne!(ended.code, 0);
+        assert_contains(&ended.stderr, "name its new path with `--return`");
+        assert_eq!(read(&device, "project/d/edited"), "2\n");
     }
 }
 

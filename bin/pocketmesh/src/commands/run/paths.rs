@@ -40,6 +40,7 @@ impl Paths {
         if flags.rows.is_none() {
             let unknown = check_names(paths.all().chain(&args.args));
             unknown.map_err(|invalid| Error::usage(Refusal::Bounds(invalid)))?;
+            paths.all().try_for_each(|path| check_short_names(path))?;
         }
         Ok(paths)
     }
@@ -122,6 +123,18 @@ impl Paths {
             )));
         }
         files.add(sent.files())
+    }
+}
+
+/// Fails for `{stem}` and its like. In an argument, such a word may belong to a script.
+fn check_short_names(path: &str) -> Result<(), Error> {
+    let mut words = ["stem", "name", "path"].into_iter();
+    match words.find(|word| path.contains(&format!("{{{word}}}"))) {
+        None => Ok(()),
+        Some(word) => Err(Error::usage(format!(
+            "{{{word}}} in {path} is no placeholder: write {{input.{word}}} for that of a task's \
+             input, or give a table with --rows"
+        ))),
     }
 }
 

@@ -72,6 +72,8 @@ fn the_stem_of_an_input_names_what_its_task_gets_and_returns() {
         read(&device, "got/a") + &read(&device, "got/b"),
         "1\nA\n2\nB\n"
     );
+    let said = device.fails("run --native -i in --return got/{stem} -- true", &[]);
+    assert_contains(&said, "write {input.stem}");
 }
 
 #[test]

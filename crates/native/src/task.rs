@@ -150,8 +150,8 @@ impl Fault {
     /// The file at this place of a list is no longer the listed one. Another device may have that.
     pub fn changed(place: &str) -> Self {
         let why = format!(
-            "{:?} has changed or gone since the job was submitted: `pocketmesh job rerun --failed` \
-             sends it as it is now",
+            "the task did not start, because {:?} has changed or gone since the job was submitted: \
+             put it back if it has gone, and run `pocketmesh job rerun --failed --changed`",
             format!("/{place}")
         );
         Self::Task(NOT_STARTED, why)
@@ -168,6 +168,16 @@ impl Fault {
         let why = format!(
             "the task read {path:?}, which was not sent: if other devices may read it, add \
              `--send {path}`"
+        );
+        Self::Task(FAILED, why)
+    }
+
+    /// The task has looked into a folder that no job may send.
+    pub fn private(place: &str) -> Self {
+        let why = format!(
+            "the task looked into {:?}, which holds your private files and cannot be sent: let it \
+             work in a folder of its own, and send that",
+            format!("/{place}")
         );
         Self::Task(FAILED, why)
     }

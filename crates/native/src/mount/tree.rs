@@ -228,9 +228,10 @@ impl Tree {
             None => format!("looked for {path:?}, which was not sent"),
             Some(_) => format!("listed {path:?}, of which not all was sent"),
         };
+        let to_send = self.hidden_folder_above(&place).unwrap_or(&place);
         Err(Fault::Task(
             FAILED,
-            format!("the task {what}: add `--send {path}`"),
+            format!("the task {what}: add `--send /{to_send}`"),
         ))
     }
 
@@ -253,6 +254,17 @@ impl Tree {
         seen.extend(below(&self.marks, &place).map(|(name, ..)| name.to_owned()));
         let seen = Some(seen);
         self.note(Sought { place, seen }, flags)
+    }
+
+    /// The folder that a sent one has left out, such as `.git`. A program needs more than one file there.
+    fn hidden_folder_above<'a>(&self, place: &'a str) -> Option<&'a str> {
+        let is_sent = |above: &&str| {
+            let node = self.known(above);
+            node.is_some_and(|node| self.nodes[node].zone != Zone::Unsent)
+        };
+        let way = place.match_indices('/').map(|(end, _)| &place[..end]);
+        way.skip_while(|above| !is_sent(above))
+            .find(|above| !is_sent(above))
     }
 
     fn note(&mut self, sought: Sought, flags: &Flags) -> Result<(), Fault> {

@@ -77,6 +77,8 @@ pub enum Answer {
     Bytes(#[serde(skip)] Vec<u8>),
     /// The position of the first thing sought that the owner has.
     Miss(Option<usize>),
+    /// The same, if no job may send that.
+    PrivateMiss(usize),
     /// The file or folder is no longer the listed one.
     Changed,
     Refused,

@@ -17,7 +17,7 @@ use pocketmesh_types::{
 use rustix::fs::{AtFlags, Dir, FileType, fstat, readlinkat, statat};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    env, fs, io,
     os::{fd::BorrowedFd, unix::fs::FileExt},
     path::{Path, PathBuf},
 };
@@ -106,7 +106,19 @@ impl Folders {
                 Hash::of(serde_json::json!(sought[position]).to_string().as_bytes())
             }),
         );
-        Answer::Miss(position)
+        match position.filter(|&position| self.is_private(&sought[position].place)) {
+            Some(position) => Answer::PrivateMiss(position),
+            None => Answer::Miss(position),
+        }
+    }
+
+    /// Whether a place holds the home folder, or lies in a data folder.
+    fn is_private(&self, place: &str) -> bool {
+        let home = env::home_dir().and_then(|home| home.canonicalize().ok());
+        Path::new("/").join(place).canonicalize().is_ok_and(|real| {
+            real.ancestors().any(self.is_data_folder)
+                || home.is_some_and(|home| home.starts_with(&real))
+        })
     }
 }
 

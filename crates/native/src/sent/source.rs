@@ -124,6 +124,9 @@ impl Source {
             Answer::Miss(Some(position)) if position < sought.len() => {
                 Ok(sought.into_iter().nth(position))
             }
+            Answer::PrivateMiss(position) if position < sought.len() => {
+                Err(Fault::private(&sought[position].place))
+            }
             _ => Err(Fault::Task(
                 FAILED,
                 "the task looked for files that were not sent, as too many before it: add the \
@@ -245,7 +248,7 @@ async fn put(
 /// The run is void, and the next one sees the file as it is then.
 fn changed(place: &str) -> Fault {
     let why = format!(
-        "{:?} has changed while the task used it",
+        "{:?} has changed or gone while the job ran",
         format!("/{place}")
     );
     io::Error::other(why).into()

@@ -166,18 +166,24 @@ pub fn a_miss_fails_the_task_whatever_its_exit_code() {
         ("in", "grep 1 in/.env", "in/.env"),
         ("in", "find in", "in/.git"),
         (".", "cat .env", ".env"),
-        (".", "cat in/.git/HEAD", "in/.git/HEAD"),
+        ("in", "cat in/.git/HEAD", "in/.git"),
+        (".", "cat in/.git/HEAD", "in/.git"),
     ] {
         let advice = format!("add `--send {}`", lab.ana.path(missed).display());
         for device in [&lab.ben, &lab.ana] {
             device.assert_fails(lab.task(&[sent], &format!("{line} || true")), &advice);
         }
     }
+    // That is the home folder.
+    for device in [&lab.ben, &lab.ana] {
+        device.assert_fails(lab.task(&["."], "ls .."), "cannot be sent");
+    }
     for (sent, line) in [
         (&["in"][..], "test ! -e absent && ls -A in"),
         (&["refs/a", "refs/b"], "cat refs/*"),
         (&["tool.py"], "python3 tool.py"),
         (&[".", ".env"], "cat .env; test ! -e in/.git/absent"),
+        (&[".", "in/.git"], "cat in/.git/HEAD"),
         (&["./."], "cat .env in/.git/HEAD"),
     ] {
         assert_eq!(lab.ben.run(lab.task(sent, line)), Ok(shell(&lab.ana, line)));

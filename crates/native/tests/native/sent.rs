@@ -348,6 +348,10 @@ pub fn a_changed_file_is_never_shown_as_the_old_one() {
         lab.ben.run(lab.task(&["table"], "cat table")).unwrap(),
         "new\n"
     );
+    shell(&lab.ana, "echo newer >table");
+    let task = lab.task(&["table"], "cat table");
+    shell(&lab.ana, "rm table");
+    lab.ben.assert_fails(task, "put it back if it has gone");
 }
 
 pub fn the_owners_device_neither_changes_nor_mixes_its_files() {

@@ -162,7 +162,8 @@ impl Index<'_> {
         let native = self.native;
         let returns = rows.iter().flat_map(|row| native.returns_of(row)).flatten();
         let places = returns.flat_map(|path| native.place_of(&path));
-        let ways = places.filter_map(|place| {
+        let places = BTreeSet::from_iter(places);
+        let ways = places.iter().cloned().filter_map(|place| {
             let path = Path::new("/").join(&place);
             let is_linked_folder = path.is_symlink() && path.is_dir();
             let parent = place.rsplit_once('/')?.0.to_owned();
@@ -175,6 +176,7 @@ impl Index<'_> {
         for place in BTreeSet::from_iter(ways.chain(folders)) {
             self.layout.follow(native, &place);
         }
+        self.withhold_returned(&places);
         self.layout.add_top_folders(native);
         // Without its hidden files, software works as well, and the list stays short.
         let is_in_software = |path: &Path| {
@@ -187,6 +189,22 @@ impl Index<'_> {
         let entries = std::mem::take(&mut self.layout).into_entries();
         self.keep(entries)
             .map_err(|error| refusal(&native.working_folder, error))
+    }
+
+    /// Shows the tasks which files they would replace at these places, unless those are sent.
+    fn withhold_returned(&mut self, places: &BTreeSet<String>) {
+        if self.native.sent.iter().all(|sent| sent.alias.is_some()) {
+            return;
+        }
+        let is_skipped = |at: &Path| self.places.contains(at) || (self.folders.is_data_folder)(at);
+        for path in places.iter().map(|place| Path::new("/").join(place)) {
+            // The layout has the links to folders, but none to a file.
+            let real = path.canonicalize().ok();
+            let real = real.filter(|real| self.native.place_of(&real.to_string_lossy()).is_ok());
+            if let Some(real) = real.filter(|real| real.is_dir() || !path.is_symlink()) {
+                self.layout.withhold_returned(&real, is_skipped);
+            }
+        }
     }
 
     /// Where the content of a path lies for a task.

@@ -3,6 +3,7 @@
 //! A task has the same links as its owner, so `realpath` gives the same answer.
 
 use crate::files;
+use pocketmesh_inputs::walk::{Links, Walk};
 use pocketmesh_types::{
     Native, Output,
     folder::{self, Entry, File},
@@ -60,8 +61,44 @@ impl Layout {
         self.0.entry(place).or_insert(entry);
     }
 
+    /// Adds the names of what the owner has at a returned path. Without them, a task that appends to
+    /// a file there would replace it. Folders for which `is_skipped` holds are not entered.
+    pub fn withhold_returned(&mut self, at: &Path, is_skipped: impl Fn(&Path) -> bool) {
+        if at.ancestors().any(|it| it.is_dir() && is_skipped(it)) {
+            return;
+        }
+        self.withhold(at);
+        let mut walk = Walk::new(at, Links::Keep);
+        while let Some(entry) = walk.next() {
+            // A local run could not read it either.
+            let Ok(entry) = entry else { continue };
+            let path = entry.path();
+            if entry.file_type().is_dir() && is_skipped(path) {
+                walk.skip_folder();
+            } else if !self.add_link(path) {
+                self.withhold(path);
+            }
+        }
+        for hidden in walk.left_out() {
+            self.withhold(hidden);
+        }
+    }
+
     pub fn into_entries(self) -> BTreeMap<String, Entry> {
         self.0
+    }
+
+    /// Says whether there is a link that a list can hold.
+    fn add_link(&mut self, path: &Path) -> bool {
+        let place = path.to_str().and_then(plain_path);
+        let target = fs::read_link(path)
+            .ok()
+            .and_then(|it| it.into_string().ok());
+        let Some((place, target)) = place.zip(target.filter(|it| folder::is_text(it))) else {
+            return false;
+        };
+        self.0.insert(place, Entry::Link(target));
+        true
     }
 
     fn try_follow(&mut self, native: &Native, place: &str) -> Option<String> {

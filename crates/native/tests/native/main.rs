@@ -72,6 +72,7 @@ fn main() -> ExitCode {
         mount::python_misses_what_it_lists_or_imports_and_nothing_else,
         mount::an_editable_install_names_the_folder_that_it_lacks,
         mount::a_change_returns_or_fails_the_task,
+        mount::a_returned_file_that_was_not_sent_can_only_be_replaced,
         mount::a_failed_fetch_leaves_no_result_and_no_process,
         mount::a_resident_process_returns_the_files_of_each_task,
         mount::a_lender_gets_only_what_is_granted_and_only_during_its_lease,

@@ -275,6 +275,22 @@ pub fn a_change_returns_or_fails_the_task() {
     lab.ben.run(task).unwrap();
 }
 
+pub fn a_returned_file_that_was_not_sent_can_only_be_replaced() {
+    let lab = Lab::new("mkdir -p results/deep; echo 1 | tee sent log results/deep/log");
+    for device in [&lab.ben, &lab.ana] {
+        let task = |line| lab.returning(&["sent"], &["log", "results"], line);
+        for (line, said) in [
+            ("echo 2 >>log", "log\", which was not sent"),
+            ("cat results/deep/log; echo 2 >log", "deep/log\", which"),
+            ("test -e log || echo 2 >log", "has not written \"log\""),
+        ] {
+            device.assert_fails(task(line), said);
+        }
+        let line = "find results -type f -size +0; echo 2 >log; cat log";
+        assert_eq!(device.run(task(line)).unwrap(), "results/deep/log\n2\n");
+    }
+}
+
 pub fn a_failed_fetch_leaves_no_result_and_no_process() {
     let lab = Lab::new("head -c 3M /dev/urandom >large");
     let is_fetching = || lab.network.served.lock().get(&lab.ana.id) > Some(&(1 << 20));

@@ -36,6 +36,14 @@ pub fn a_task_sees_what_a_local_run_sees() {
         assert_eq!(device.run(lab.task(&["."], look)).unwrap(), local);
     }
 
+    let mapped = python(
+        "import fcntl, mmap; file = open('reads/a.fa'); fcntl.flock(file, fcntl.LOCK_SH)\n\
+         print(mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[-7:])",
+    );
+    let look = format!("grep -rc 1 reads | sort; tar c reads | tar xO | sort | cksum; {mapped}");
+    let there = lab.ben.run(lab.task(&["."], &look));
+    assert_eq!(there.unwrap(), shell(&lab.ana, &look));
+
     // A named link stays one, and brings its target along.
     let look = "realpath link; stat -c %F link; cksum link";
     let there = lab.ben.run(lab.task(&["link"], look));
@@ -148,6 +156,15 @@ pub fn a_whole_cached_file_is_read_from_the_disk_while_it_is_the_owners() {
         "cd data; echo new | dd of=changed conv=notrunc 2>&1; rm -r gone old swapped; mkdir swapped",
     );
     assert_same();
+}
+
+pub fn named_files_and_software_travel_ahead_of_a_working_folder() {
+    let lab = Lab::new("mkdir -p env/conda-meta; truncate -s 257M env/large; echo 1 >input");
+    let task = lab.task(&[".", "env", "input"], "true");
+    let sent = task.setup.native.sent.iter();
+    let ahead = sent.filter(|sent| sent.on_demand.is_none());
+    let paths = Vec::from_iter(ahead.flat_map(|sent| &sent.paths));
+    assert_eq!(paths, ["env", "input"]);
 }
 
 pub fn a_miss_fails_the_task_whatever_its_exit_code() {
@@ -319,6 +336,38 @@ pub fn a_failed_fetch_leaves_no_result_and_no_process() {
     let cells = lab.ben.path("lent/data/native/confined");
     wait_until(|| !lab.ben.runner.is_busy() && fs::read_dir(&cells).unwrap().count() == 0);
     assert!(lab.ben.done.try_recv().is_err());
+}
+
+pub fn a_failed_listing_leaves_no_result() {
+    let lab = Lab::new("head -c 3M /dev/urandom >large; mkdir reads; touch reads/a reads/b");
+    let outage = lab.network.outage.lock();
+    let task = lab.task(&["."], "ls; cksum large; echo reads/*");
+    lab.ben.runner.submit(1, Lane::Members, task);
+    wait_until(|| lab.network.served.lock().get(&lab.ana.id) > Some(&(64 << 10)));
+    shell(&lab.ana, "mv reads moved");
+    drop(outage);
+    let (_, ended) = lab.ben.done.recv_timeout(PATIENCE).unwrap();
+    let said = ended.unwrap_err().to_string();
+    assert!(said.contains("reads\" has changed"), "{said}");
+}
+
+/// Waits idly for the two minutes that a lender gives its borrower.
+pub fn a_borrower_that_stops_in_mid_read_leaves_no_result_and_no_process() {
+    let lab = Lab::new("head -c 8M /dev/urandom >large");
+    let outage = lab.network.outage.lock();
+    let task = lab.task(&["."], "sleep 611 & cat large | wc -c");
+    lab.ben.runner.submit(1, Lane::Members, task);
+    wait_until(|| lab.network.served.lock().get(&lab.ana.id) > Some(&(64 << 10)));
+    // From here on, she hangs up on each question.
+    lab.network.leases.lock().clear();
+    drop(outage);
+    let (_, ended) = lab.ben.done.recv_timeout(4 * PATIENCE).unwrap();
+    let said = ended.unwrap_err().to_string();
+    assert!(said.contains("cannot get the sent files"), "{said}");
+    let is_sleeping = |process: fs::DirEntry| {
+        fs::read(process.path().join("cmdline")).is_ok_and(|line| line == b"sleep\x00611\0")
+    };
+    wait_until(|| !fs::read_dir("/proc").unwrap().flatten().any(is_sleeping));
 }
 
 pub fn a_resident_process_returns_the_files_of_each_task() {

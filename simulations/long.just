@@ -40,7 +40,7 @@ random-jobs *args:
     python3 -m venv target/random-jobs
     target/random-jobs/bin/pip install -q uv ./crates/python
     PATH="$PWD/target/random-jobs/bin:$PATH" PYTHONPATH="$PWD/crates/python/tests" \
-        python -m random_jobs "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
+        .ci/with-fuse python -m random_jobs "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
 # Ten thousand generated modules, compiled and interpreted: a few minutes.
 generated:

@@ -8,7 +8,7 @@ from conftest import BINARY
 from daemons import run
 
 FORMS = {
-    # The single seeds draw programs that work in their folder.
+    # The single seeds draw sandboxed programs that work in their folder.
     "calm": ["0..40", "46", "74", "77", "78", "86", "111", "116", "143"],
     # One at a time, so that the seed of a failure has all the shortages that hit its job.
     "shortages": ["1000..1015", "--shortages", "--at-once", "1"],

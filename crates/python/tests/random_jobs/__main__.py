@@ -23,7 +23,7 @@ from threading import Event
 
 from daemons import PATIENCE_S, run
 
-from . import calls, commands, folders, shortages, thresholds
+from . import calls, commands, folders, native_folders, shortages, thresholds
 from .job import Files, Job, write
 from .mesh import Mesh
 
@@ -44,6 +44,7 @@ WEIGHTS = {
     calls.with_generator: 2,
 }
 THRESHOLD_EVERY = 5
+NATIVE_FOLDER_EVERY = 8
 BLAME = r"returned a wrong result|withheld|(?i:caught)"
 
 
@@ -58,6 +59,8 @@ def draw(seed: int, *, small_disks: bool) -> Job:
     turn, rest = divmod(seed % 1000, THRESHOLD_EVERY)
     if rest == 0 and turn < len(sized):
         return sized[turn](rng)
+    if seed % NATIVE_FOLDER_EVERY == 1:
+        return native_folders.in_folder(rng)
     return rng.choices(list(WEIGHTS), list(WEIGHTS.values()))[0](rng)
 
 
@@ -69,7 +72,7 @@ class Trial:
         self.mesh = mesh
         self.seed = seed
         self.job = draw(seed, small_disks=mesh.small_disks)
-        self.submitter = mesh.submitter(native=self.job.native)
+        self.submitter = mesh.submitter(native=self.job.native, lent=self.job.lent)
         self.folder = mesh.scratch / str(seed)
         self.refusals = 0
 
@@ -89,6 +92,7 @@ class Trial:
                 return "failed with its cause"
             raise Fault(f"it exits with {ran.returncode}:\n{said[-1500:]}")
         write(self.folder / "local", self.job.files)
+        self.job.prepare(self.folder / "local")
         right = self.job.run_locally(self.mesh, self.folder / "local")
         if right is None:
             raise Fault("it succeeds, although it has no right result")
@@ -101,6 +105,7 @@ class Trial:
         write(folder, self.job.files)
         # The commands of the native device run as its user.
         folder.chmod(0o777)
+        self.job.prepare(folder)
         command = self.job.command(self.mesh, folder, self.name)
         logging.info("%s: %s", self.name, shlex.join(map(str, command)))
         patience = self.options.patience
@@ -142,7 +147,9 @@ class Trial:
 
 def failure_in(said: str) -> str:
     """Leaves out progress and tracebacks, whose words may happen to be those of a cause."""
-    return re.split(r"(?m)^(?:error:|partial:|  File .*\n(?:    .*\n)*)", said)[-1]
+    of_devices = re.findall(r"(?m)^pocketmesh on .*\n", said)
+    end = re.split(r"(?m)^(?:error:|partial:|  File .*\n(?:    .*\n)*)", said)[-1]
+    return "".join([*of_devices, end])
 
 
 def compare(ours: Files, right: Files) -> None:

@@ -233,9 +233,7 @@ class Rows(Job):
         options = ["--native", "--name", name, "--rows", "a.csv"]
         paths = ["--send", "reads/{sample}", "--return", "sums/{sample}.txt"]
         task = ["sh", "-c", self.SHELL, "sh", "{sample}", "{note}"]
-        lone = mesh.lone
-        command = [*lone.wrapper, "env", f"--chdir={folder}", lone.binary, "--data-dir", lone.home]
-        return [*command, "run", *options, *paths, "--", *task]
+        return [*mesh.native_command(folder), "run", *options, *paths, "--", *task]
 
     def result(self, folder: Path, printed: bytes) -> Files:
         return {"stdout": printed} | read(folder, "sums/*")

@@ -18,8 +18,13 @@ class Job(ABC):
     may_fail: str | None = None
     """A pattern for the cause that a failure must name. Without one, the job must succeed."""
     native: bool = False
+    lent: bool = False
+    """Whether a lender runs the native tasks, rather than their own device."""
     submissions: int = 1
     """How often the command asks the daemon to accept a job."""
+
+    def prepare(self, folder: Path) -> None:  # noqa: B027
+        """Gives the files in `folder` what they need besides their bytes."""
 
     @abstractmethod
     def command(self, mesh: Mesh, folder: Path, name: str) -> list[object]:

@@ -10,12 +10,17 @@ from typing import Any
 from daemons import Daemon, run, until
 from devices import Devices
 
+from pocketmesh import Client
+
 DISK_SIZE = "512M"
 ACCUSATIONS = ("refuted", "convicted", "contested", "windows_voided", "turned_away", "proofs")
 
 
 class Mesh(ExitStack):
-    """A requester, two strangers who work for it, and a lone device that runs native tasks."""
+    """A requester, and two strangers who work for it.
+
+    Apart from them, a lone device runs native tasks: its own, and those of a borrower.
+    """
 
     def __init__(self, binary: Path, scratch: Path, *, small_disks: bool) -> None:
         """The logs go to `scratch`. Small disks need root, and a mount namespace."""
@@ -33,15 +38,28 @@ class Mesh(ExitStack):
             self._launch(Daemon(self, self.binary, self.folder / name / "data"), self.requester)
             for name in ("first", "second")
         ]
-        self.lone = self._launch(self.enter_context(Devices(self.binary)).add("lone/data"))
+        devices = self.enter_context(Devices(self.binary))
+        self.lone = self._launch(devices.add("lone/data"))
         self.lone.cli("native", "allow", "self", "--yes")
+        self.borrower = self._launch(devices.add("borrower/data"), self.lone)
+        self.lone.cli("lend", self.borrower.id, "--yes")
+        self.borrower.cli("trust", self.lone.id)
+        until(lambda: Client(self.borrower.home).get("/v1/native")["lent_slots"])
         until(lambda: self.requester.status()["peers"] == len(self.workers))
 
-    def submitter(self, *, native: bool) -> Daemon:
-        return self.lone if native else self.requester
+    def submitter(self, *, native: bool, lent: bool = False) -> Daemon:
+        if not native:
+            return self.requester
+        return self.borrower if lent else self.lone
+
+    def native_command(self, folder: Path, *, lent: bool = False) -> list[object]:
+        """`pocketmesh` in `folder`, as the user of a native device."""
+        device = self.submitter(native=True, lent=lent)
+        wrapper = [*device.wrapper, "env", f"--chdir={folder}"]
+        return [*wrapper, device.binary, "--data-dir", device.home]
 
     def check_daemons(self) -> None:
-        for daemon in (self.requester, *self.workers, self.lone):
+        for daemon in (self.requester, *self.workers, self.lone, self.borrower):
             assert daemon.process.poll() is None, f"a daemon has ended: {self._log_of(daemon)}"
 
     def ask(self, daemon: Daemon, *command: str) -> Any:

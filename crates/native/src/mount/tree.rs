@@ -228,7 +228,8 @@ impl Tree {
             None => format!("looked for {path:?}, which was not sent"),
             Some(_) => format!("listed {path:?}, of which not all was sent"),
         };
-        let to_send = self.hidden_folder_above(&place).unwrap_or(&place);
+        let whole = place.strip_suffix("/__init__.py").unwrap_or(&place);
+        let to_send = self.hidden_folder_above(&place).unwrap_or(whole);
         Err(Fault::Task(
             FAILED,
             format!("the task {what}: add `--send /{to_send}`"),

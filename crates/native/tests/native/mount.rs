@@ -217,7 +217,7 @@ pub fn python_misses_what_it_lists_or_imports_and_nothing_else() {
         ("python3 -c 'import os; os.listdir()'", ""),
         ("python3 -c 'import glob; glob.glob(\"*.csv\")'", ""),
         ("python3 -c 'import ours'", "/ours.py"),
-        ("python3 -c 'import json'", "/json/__init__.py"),
+        ("python3 -c 'import json'", "/json"),
         ("python3 -E tool.py", ""),
     ] {
         let folder = lab.ana.path("").components().as_path().to_owned();

@@ -299,6 +299,24 @@ def test_the_options_of_libraries_are_read_and_written():
     assert found == (2, 30, "pandas") and settings.changed() == before
 
 
+def test_the_lesser_known_options_of_libraries_are_read_and_written():
+    import mpmath
+    import scipy.special
+    import sklearn
+
+    before = settings.changed()
+    with scipy.special.errstate(singular="raise"), sklearn.config_context(working_memory=1):
+        mpmath.iv.prec = 100
+        np.ma.masked_print_option.set_display("?")
+        script = settings.changed()
+    settings.restore(before)
+    settings.restore(script)
+    found = scipy.special.geterr()["singular"], sklearn.get_config()["working_memory"]
+    found += mpmath.iv.prec, str(np.ma.masked)
+    settings.restore(before)
+    assert found == ("raise", 1, 100, "?") and settings.changed() == before
+
+
 @on_both_roads
 def test_a_locale_that_the_worker_lacks_fails_the_call(road, monkeypatch):
     monkeypatch.setattr(locale, "setlocale", lambda _: "xx_YY.UTF-8")

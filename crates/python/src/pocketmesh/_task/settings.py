@@ -125,6 +125,8 @@ def _write_filters(warnings: Any, values: Values) -> None:
             warnings.filters.append((action, message, kind, module, line))
 
 
+_SPECIAL_ERRORS = "arg domain loss no_result other overflow singular slow underflow"
+
 _ALL = {
     "csv": _single("csv", "field_size_limit", "field_size_limit", 131_072),
     "decimal": _attributes(
@@ -142,10 +144,16 @@ _ALL = {
     "float errors": _keywords(
         "numpy", "geterr", "seterr", divide="warn", over="warn", under="ignore", invalid="warn"
     )._replace(write=_write_float_errors),
+    "intervals": _attributes("mpmath", lambda mpmath: mpmath.iv, prec=53, pretty=False),
     "locale": _Settings(
         "locale", lambda _: dict.fromkeys(_CATEGORIES, "C"), _read_locale, _write_locale
     ),
-    "mpmath": _attributes("mpmath", lambda mpmath: mpmath.mp, prec=53, pretty=False),
+    "masks": _attributes(
+        "numpy.ma", lambda ma: ma.masked_print_option, _display="--", _enabled=True
+    ),
+    "mpmath": _attributes(
+        "mpmath", lambda mpmath: mpmath.mp, prec=53, pretty=False, trap_complex=False
+    ),
     "pandas": _Settings(
         "pandas._config.config",
         _default_options,
@@ -163,6 +171,7 @@ _ALL = {
         legacy=False,
         linewidth=75,
         nanstr="nan",
+        override_repr=None,
         precision=8,
         sign="-",
         suppress=False,
@@ -173,11 +182,22 @@ _ALL = {
         "sklearn",
         "get_config",
         "set_config",
+        array_api_dispatch=False,
         assume_finite=False,
+        enable_cython_pairwise_dist=True,
         enable_metadata_routing=False,
+        pairwise_dist_chunk_size=256,
         print_changed_only=True,
         skip_parameter_validation=False,
+        sparse_interface="spmatrix",
         transform_output="default",
+        working_memory=1024,
+    ),
+    "special errors": _keywords(
+        "scipy.special",
+        "geterr",
+        "seterr",
+        **dict.fromkeys(_SPECIAL_ERRORS.split(), "ignore"),
     ),
     "warnings": _Settings("warnings", lambda _: {"filters": []}, _read_filters, _write_filters),
     "weekday": _single("calendar", "firstweekday", "setfirstweekday", 0),

@@ -11,6 +11,8 @@ from test_advice import write
 from test_state import on_both_roads, road  # noqa: F401
 
 from pocketmesh import CannotTravel, Executor
+from pocketmesh._executor import libraries
+from pocketmesh._task import places
 
 PACKAGE = """
 import collections, contextvars, decimal, enum, re, threading
@@ -55,6 +57,9 @@ def set_digits(digits):
     _digits = digits
 
 def weigh():
+    global POOL
+    if POOL is None:
+        POOL = Scale()
     _seen[len(_seen)] = True
     return RATE, OPTIONS["unit"], _digits, Scale.factor, config.offset
 """
@@ -69,16 +74,158 @@ CHANGES = {
     "scales.Scale.factor": lambda scales: setattr(scales.Scale, "factor", 2),
     "scales.config.offset": lambda scales: setattr(scales.config, "offset", 2),
     "scales.OPTIONS['round']": lambda scales: scales.OPTIONS.update(round=int),
-    "scales.SETTINGS['tray']": lambda scales: setattr(scales.SETTINGS["tray"], "factor", 3),
+    "scales.SETTINGS['tray'].factor": lambda scales: setattr(scales.SETTINGS["tray"], "factor", 3),
     "scales.SETTINGS['theme']._name": lambda scales: setattr(scales.SETTINGS["theme"], "name", ""),
     "scales.TABLE[999]": lambda scales: scales.TABLE.update({999: 1}),
     "scales.ORDER": lambda scales: scales.ORDER.reverse(),
     "scales.NUMBER": lambda scales: setattr(scales, "NUMBER", re.compile("[0-7]+")),
     "scales.LOCAL.is_exact": lambda scales: setattr(scales.LOCAL, "is_exact", True),
-    "scales.HOOKS": lambda scales: scales.HOOKS["after"].append(abs),
+    "scales.HOOKS[...]": lambda scales: scales.HOOKS["after"].append(abs),
     "scales.ON_ERROR": lambda scales: setattr(scales, "ON_ERROR", print),
     "scales_units.SYSTEM": lambda scales: setattr(scales.scales_units, "SYSTEM", "imperial"),
 }
+
+# The shapes of astropy's `conf`, pint's registry, rich's console and humanize's locale.
+LAZY_PACKAGE = """
+import functools, threading, types
+
+_sections = {}
+
+def _section(name):
+    if name not in _sections:
+        _sections[name] = {}
+    return _sections[name]
+
+class Item:
+    def __set_name__(self, owner, name):
+        self.name = name
+    def __get__(self, conf, owner):
+        return _section("table").setdefault(self.name, 20)
+    def __set__(self, conf, value):
+        _section("table")[self.name] = value
+
+class Conf:
+    max_lines = Item()
+
+class Registry:
+    def __init__(self):
+        self.system = "mks"
+        self._units = {"m": 1}
+    def define(self, name, size):
+        self._units[name] = size
+    def size(self, name):
+        if name not in self._units:
+            self._units[name] = 1000 * self._units[name.removeprefix("k")]
+        return self._units[name]
+
+class Lazy:
+    def __getattr__(self, name):
+        self.__class__ = Registry
+        self.__init__()
+        return getattr(self, name)
+
+conf = Conf()
+registry = Lazy()
+_console = None
+_languages = {}
+_current = threading.local()
+_profile = None
+_is_strict = False
+_calls = 0
+_squares = {}
+
+def console():
+    global _console
+    if _console is None:
+        _console = types.SimpleNamespace(width=80)
+    return _console
+
+@functools.cache
+def options():
+    return {"digits": 3}
+
+def language(name):
+    if name not in _languages:
+        _languages[name] = types.SimpleNamespace(comma=".")
+    return _languages[name]
+
+def activate(name):
+    if name not in _languages:
+        _languages[name] = types.SimpleNamespace(comma=".")
+    _current.name = name
+    return _languages[name]
+
+def load(text):
+    global _profile
+    _profile = text.upper()
+    return _profile
+
+def strict():
+    global _is_strict
+    _is_strict = True
+
+def _counter():
+    step = 1
+    def tune(new):
+        nonlocal step
+        step = new
+    return tune, lambda: step
+
+tune, step = _counter()
+
+def square(x):
+    global _calls
+    _calls += 1
+    if x not in _squares:
+        _squares[x] = x * x
+    return _squares[x]
+
+def show():
+    return conf.max_lines, registry.system, registry.size("km"), console().width
+
+_log = None
+
+def log():
+    global _log
+    if _log is None:
+        _log = open("gauge.log", "w")
+    return _log
+"""
+
+LAZY_CHANGES = {
+    "gauge.conf.max_lines = 5": "gauge._sections['table']['max_lines']",
+    "gauge.registry.system = 'cgs'": "gauge.registry.system",
+    "gauge.registry.define('secret', 7)": "gauge.registry._units[...]",
+    "gauge.console().width = 20": "gauge._console.width",
+    "gauge.options()['digits'] = 1": "gauge.options()['digits']",
+    "gauge.language('en').comma = ','": "gauge._languages[...].comma",
+    "gauge.activate('de')": "gauge._current.name",
+    "gauge.load('fast')": "gauge._profile",
+    "gauge.strict()": "gauge._is_strict",
+    "gauge.tune(2)": "gauge.tune.<step>",
+}
+
+
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    """Installs and imports a package of one file."""
+    names = []
+
+    def install(name, source):
+        files = {
+            f"{name}.py": source,
+            f"{name}-1.dist-info/METADATA": f"Name: {name}\nVersion: 1\n",
+            f"{name}-1.dist-info/direct_url.json": '{"url": "file:///package"}',
+        }
+        files[f"{name}-1.dist-info/RECORD"] = "".join(f"{path},,\n" for path in files)
+        write(tmp_path / "site-packages", files)
+        monkeypatch.syspath_prepend(tmp_path / "site-packages")
+        names.append(name)
+        return importlib.import_module(name)
+
+    yield install
+    for name in names:
+        del sys.modules[name]
 
 
 @pytest.fixture
@@ -107,7 +254,6 @@ def scales(tmp_path, monkeypatch):
 def test_a_changed_setting_fails_calls_until_the_initializer_changes_it_too(road, scales):  # noqa: F811
     with Executor(**road) as ex:
         for place, change in CHANGES.items():
-            scales.POOL = scales.Scale()
             assert scales.weigh() == ex.submit(scales.weigh).result()
             change(scales)
             advice = f"has changed `{re.escape(place)}`.*`initializer=`"
@@ -124,6 +270,90 @@ def test_a_changed_setting_fails_calls_until_the_initializer_changes_it_too(road
     change_all()
     with Executor(**road, initializer=change_all) as ex:
         assert ex.submit(scales.weigh).result() == (2, "secret", 2, 2, 2)
+
+
+def changed(package):
+    return {places.show(place) for place in libraries.changed_places(package)}
+
+
+@pytest.mark.parametrize(("change", "place"), LAZY_CHANGES.items())
+def test_a_setting_in_private_or_lazily_built_state_is_told_from_use(install, change, place):
+    gauge = install("gauge", LAZY_PACKAGE)
+    gauge.show(), gauge.options(), gauge.language("en"), gauge.square(3)
+    assert changed("gauge") == set()
+    exec(change)
+    assert place in changed("gauge")
+    assert "secret" not in repr(libraries.changed_places("gauge"))
+
+
+def test_the_comparison_builds_nothing_and_repeats_no_effect(install, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    gauge = install("gauge", LAZY_PACKAGE)
+    with gauge.log() as log:
+        log.write("kept")
+    assert changed("gauge") == set()
+    assert (type(gauge.registry), gauge._sections, gauge._console) == (gauge.Lazy, {}, None)
+    assert (tmp_path / "gauge.log").read_text() == "kept"
+
+
+def test_a_name_that_points_to_another_object_of_its_class_is_a_change(install):
+    source = "PRESETS = {'a': {'rate': 1}, 'b': {'rate': 2}}; CHOSEN = PRESETS['a']"
+    presets = install("presets", source)
+    presets.CHOSEN = presets.PRESETS["b"]
+    assert changed("presets") == {"presets.CHOSEN['rate']"}
+
+
+@on_both_roads
+def test_a_setting_that_is_made_on_first_use_fails_calls_until_they_make_it(road, install):  # noqa: F811
+    gauge = install("gauge", LAZY_PACKAGE)
+
+    def shorten():
+        gauge.conf.max_lines = 5
+
+    def show_in_cgs():
+        gauge.console(), gauge.registry.size("km")
+        gauge.registry.system = "cgs"
+        return gauge.show()
+
+    with Executor(**road) as ex:
+        assert gauge.show() == ex.submit(gauge.show).result()
+        shorten()
+        with pytest.raises(CannotTravel, match=r"max_lines.*`initializer=`"):
+            ex.submit(gauge.show).result()
+    wanted = show_in_cgs()
+    with Executor(**road, initializer=shorten) as ex:
+        with pytest.raises(CannotTravel, match=r"`gauge\.registry\.system`"):
+            ex.submit(gauge.show).result()
+        assert ex.submit(show_in_cgs).result() == wanted == (5, "cgs", 1000, 80)
+
+
+@on_both_roads
+def test_a_compiled_setter_without_a_getter_must_be_called_in_the_task_too(road, install):  # noqa: F811
+    dial = install("dial", "set_notch = [].append\ndef notches(): return set_notch.__self__[-1:]")
+
+    def turn():
+        dial.set_notch(3)
+
+    turn()
+    with Executor(**road) as ex, pytest.raises(CannotTravel, match="`set_notch` of `dial`"):
+        ex.submit(dial.notches).result()
+    with Executor(**road, initializer=turn) as ex:
+        assert ex.submit(dial.notches).result() == dial.notches() == [3]
+
+
+def test_an_entry_in_a_registry_of_python_fails_the_call(data_dir, tmp_path):
+    script = f"""if True:
+        import mimetypes, pocketmesh, pytest
+        def guess():
+            return mimetypes.guess_type("a.mesh")[0]
+        def add_and_guess():
+            mimetypes.add_type("text/mesh", ".mesh")
+            return guess()
+        with pocketmesh.Executor({str(data_dir)!r}) as ex:
+            assert add_and_guess() == ex.submit(add_and_guess).result() == "text/mesh"
+            pytest.raises(pocketmesh.CannotTravel, ex.submit(guess).result).match("`add_type`")"""
+    write(tmp_path, {"script.py": script})
+    python(tmp_path / "script.py")
 
 
 def test_a_variable_that_compiled_code_or_a_shell_reads_fails_the_call(own, scales, monkeypatch):

@@ -12,8 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from .._task import variables
-from .._task.places import Place
-from . import installed
+from .._task.places import Defaults
+from . import installed, setters
 from .modules import NEVER_SENT, top
 from .survey import Survey
 
@@ -26,14 +26,17 @@ def unknown_among(modules: Iterable[str]) -> list[str]:
     return sorted(set(map(top, modules)) - sys.stdlib_module_names - _KNOWN - set(NEVER_SENT))
 
 
-def changed_places(library: str) -> dict[Place, bytes]:
-    """The places that the script has changed in a package, or in those that it depends on.
-
-    Each has the digest of the value that an import puts there.
-    """
+def changed_places(library: str) -> Defaults:
+    """The places that the script has changed in a package, or in those that it depends on."""
     packages = _with_dependencies(library)
     loaded = (name for name in list(sys.modules) if top(name) in packages)
     return _survey_of(tuple(name for name in loaded if not name.endswith(".__main__"))).changed()
+
+
+def called_setters(unknown: Iterable[str], modules: Iterable[str]) -> dict[setters.Call, str]:
+    """The script's calls that change what `changed_places` cannot see, each with its package."""
+    compared = frozenset(package for library in unknown for package in _with_dependencies(library))
+    return setters.called(compared, frozenset(map(top, modules)) - compared)
 
 
 @functools.cache

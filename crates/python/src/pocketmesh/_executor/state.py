@@ -68,9 +68,11 @@ class Snapshot:
         for name, sent in sorted(self._sent.items()):
             withheld = sorted(_names_of(sys.modules[name]) - sent)
             self._write(state.limit_module, sys.modules[name], (*sorted(sent),), (*withheld,))
-        for library in libraries.unknown_among(self._libraries):
-            if not self._origins.obstacle(library):
-                self._expect_settings(library)
+        unknown = libraries.unknown_among(self._libraries)
+        unknown = [library for library in unknown if not self._origins.obstacle(library)]
+        for library in unknown:
+            self._expect_settings(library)
+        self._expect_setters(unknown)
         # The two refer to each other, and would keep the memo alive until the collector runs.
         del self.pickler.reducer_override
         self.pickler.dump(None)
@@ -81,6 +83,12 @@ class Snapshot:
         read = libraries.compiled_variables(library)
         if changed or read:
             self._write(state.expect, library, changed, read)
+
+    def _expect_setters(self, unknown: list[str]) -> None:
+        for call, package in sorted(libraries.called_setters(unknown, self._libraries).items()):
+            named = self._attributes.union(*self._globals.values())
+            if call.module not in self._sent:
+                self._write(state.expect_setter, package, call.name, call.name in named)
 
     def _follow(self) -> None:
         for key, value in list(self._uses.met.items()):

@@ -19,7 +19,6 @@ Step = tuple[Any, ...]
 """A function, mostly one of this module, and its arguments."""
 
 _ABSENT = object()
-_CACHED = type(functools.cache(len))
 
 _TRAPPED = """abs add and bool bytes call complex contains delitem enter eq exit float floordiv
     format fspath ge get getattribute getitem gt iadd index int invert iter le len lt matmul mod mul
@@ -33,7 +32,10 @@ _kept: dict[tuple[int, str], object] = {}
 _kept_modules: set[str] = set()
 _originals: dict[int, object] = {}
 """By `id`: the objects of the initializer that take the place of those in the present state."""
-_expected: list[tuple[str, dict[places.Place, bytes], Sequence[str]]] = []
+_expected: list[tuple[str, places.Defaults, Sequence[str]]] = []
+_setters: dict[tuple[str, str], bool] = {}
+"""The setters of packages that the script calls, and whether the code of this state does too."""
+_kept_setters: set[tuple[str, str]] = set()
 
 
 class Withheld:
@@ -123,7 +125,7 @@ def keep_function(owner: object, name: str, wanted: object, attributes: Sequence
         for pair in pairs:
             assign(function, *pair)
     for layer in layers(value):
-        if isinstance(layer, _CACHED):
+        if isinstance(layer, places.CACHED):
             layer.cache_clear()
 
 
@@ -167,25 +169,37 @@ def forget_module(name: str) -> None:
             _set(sys.modules[parent], last, _ABSENT)
 
 
-def expect(library: str, defaults: dict[places.Place, bytes], names: Sequence[str]) -> None:
+def expect(library: str, defaults: places.Defaults, names: Sequence[str]) -> None:
     """The script has changed these places and variables of a library. Calls must set them too."""
     _expected.append((library, defaults, names))
+
+
+def expect_setter(package: str, name: str, is_named: bool) -> None:
+    """Nothing shows the effect of this function. So the call or the initializer must name it."""
+    _setters[package, name] = is_named
 
 
 def note_unset() -> None:
     """Is due after each call, since the call may set what is expected."""
     for library, defaults, names in _expected:
         reader = places.Reader()
-        for place, default in defaults.items():
-            if reader.digest(place) == default:
+        for place, digests in defaults.items():
+            if places.digest(reader.value(place)) in digests:
                 reason = (
-                    f"the script has changed `{''.join(place)}`, but the state of installed "
+                    f"the script has changed `{places.show(place)}`, but the state of installed "
                     "packages is not sent: change it in the function too, or in `initializer=`"
                 )
                 misses.note("refusal", reason)
         for name in names if library in sys.modules else ():
             if os.fsencode(name) not in variables.present():
                 misses.note("variable", name)
+    for (package, name), is_named in _setters.items():
+        if not (is_named or (package, name) in _kept_setters):
+            reason = (
+                f"the script calls `{name}` of `{package}`, whose effect is not sent: "
+                "call it in the function too, or in `initializer=`"
+            )
+            misses.note("refusal", reason)
 
 
 def _replace(owner: object, name: str, value: object) -> None:
@@ -214,6 +228,7 @@ def undo() -> None:
         _set(*_replaced.pop())
     _originals.clear()
     _expected.clear()
+    _setters.clear()
 
 
 def restore(steps: Sequence[Step]) -> None:
@@ -247,3 +262,4 @@ def keeping() -> Iterator[None]:
                 _kept.setdefault((key, name), _ABSENT)
     _replaced[:] = [entry for entry in _replaced if (id(entry[0]), entry[1]) not in _kept]
     _kept_modules.update(sys.modules)
+    _kept_setters.update(setter for setter, is_named in _setters.items() if is_named)

@@ -180,6 +180,16 @@ def square(x):
         _squares[x] = x * x
     return _squares[x]
 
+_hooks = {"round": round}
+
+def hook(name):
+    if name not in _hooks:
+        _hooks[name] = abs
+    return _hooks[name]
+
+def unhook(name):
+    del _hooks[name]
+
 def show():
     return conf.max_lines, registry.system, registry.size("km"), console().width
 
@@ -202,6 +212,7 @@ LAZY_CHANGES = {
     "gauge.activate('de')": "gauge._current.name",
     "gauge.load('fast')": "gauge._profile",
     "gauge.strict()": "gauge._is_strict",
+    "gauge.unhook('round')": "gauge._hooks['round']",
     "gauge.tune(2)": "gauge.tune.<step>",
 }
 

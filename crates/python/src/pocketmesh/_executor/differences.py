@@ -95,7 +95,7 @@ class Difference:
     @functools.cached_property
     def _is_packages_own(self) -> bool:
         """Whether the package has stored it there, and nothing of the script's has gone into it."""
-        if self._value is ABSENT or _is_users(type(self._value)):
+        if _is_users(type(self._value)) or (self._value is ABSENT and not self._keys):
             return False
         if self._is_private():
             return self._is_kept_result() or self._writers.fill(len(self._keys))

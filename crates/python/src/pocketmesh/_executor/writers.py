@@ -229,6 +229,11 @@ class _Access:
                         # An item of a set is its own key.
                         own = [last] if method == "add" else first
                         yield _Store(keys + own, last)
+                case ast.Delete([ast.Subscript(owner, key), *_]) | ast.Call(
+                    ast.Attribute(owner, "discard" | "pop" | "remove"), [key, *_]
+                ):
+                    if (keys := self._keys(owner)) is not None:
+                        yield _Store([*keys, key], key)
 
     def _keys(self, node: ast.AST) -> list[ast.expr] | None:
         """Returns `[a, b]` for `variable[a][b]`, and `None` if that is not the variable."""

@@ -97,15 +97,37 @@ pub struct TaskFiles {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Origin {
-    /// The path relative to `/in`. Empty for the program, and `.` for the working folder.
+    /// The path relative to `/in`. Empty for the program, `.` for the working folder, `/out` for the
+    /// folder of the result, and `/rows` for the table of rows.
     pub place: String,
-    /// The absolute path on the owner's device. The daemon never opens it.
+    /// The absolute path on the owner's device.
     pub path: String,
     /// What the file held when the job was submitted.
     pub blob: BlobId,
+    /// The inode number of the working folder. If the daemon finds the same one at `path`, it fails
+    /// each task that misses a file there. Otherwise it removes the number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inode: Option<u64>,
 }
 
 impl Origin {
-    /// The place of the folder from which a sandboxed job was submitted. It has no blob.
+    /// The place of the folder from which a job was submitted. It has no blob.
     pub const WORKING_FOLDER: &str = ".";
+    /// The place of the folder to which the result goes. It has no blob.
+    pub const RESULT_FOLDER: &str = "/out";
+    /// The place of the table whose rows are the tasks' inputs.
+    pub const ROWS: &str = "/rows";
+
+    /// The one with this place.
+    pub fn find<'a>(origins: &'a [Self], place: &str) -> Option<&'a Self> {
+        origins.iter().find(|origin| origin.place == place)
+    }
+
+    /// Whether it is that of a file under `/in`.
+    pub fn is_input_file(&self) -> bool {
+        !matches!(
+            &*self.place,
+            "" | Self::WORKING_FOLDER | Self::RESULT_FOLDER | Self::ROWS
+        )
+    }
 }

@@ -68,8 +68,8 @@ pub struct Report {
     /// its task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returns_since: Option<UnixTime>,
-    /// Whether the list of files has `lookups` for any task. No daemon judges these. The command
-    /// line does, and counts the tasks that have missed a file as failed.
+    /// Whether the list of files has `lookups` for any task. The daemon has judged these if the
+    /// origin of the job's working folder has an `inode`. Otherwise the client has to.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lookups: bool,
     pub workers: Vec<WorkerRow>,

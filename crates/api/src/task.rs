@@ -76,6 +76,10 @@ pub struct JobTask {
     /// The trusted worker or lender on whose word the result rests. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted: Option<PeerId>,
+    /// What the task has missed of its owner's files, in words. It has failed then, whatever its
+    /// outcome says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub miss: Option<String>,
 }
 
 /// The bytes that a task read or wrote.

@@ -17,6 +17,7 @@ pub mod last_words;
 mod leased;
 pub mod local;
 pub mod machine_code;
+pub mod misses;
 pub mod models;
 pub mod names;
 pub mod native;
@@ -49,6 +50,7 @@ use checkpoints::CheckpointBlobs;
 use deletions::Deletions;
 use large_files::Insight;
 use leased::LeasedBlobs;
+use misses::judges::{Case, Judges};
 use native::Saved;
 use outputs::Outputs;
 use parts::InputsRead;
@@ -100,6 +102,7 @@ pub struct Compute {
     exchange: Exchange,
     runs: Runs,
     preparer: Preparer,
+    judges: Judges,
     watch: Watch,
     leased: LeasedBlobs,
     /// On merged outputs, between the end of their run and their record.
@@ -139,6 +142,7 @@ impl Compute {
             exchange,
             runs,
             preparer,
+            judges: Judges::default(),
             watch: Watch::default(),
             leased: LeasedBlobs::default(),
             merged: Vec::new(),
@@ -237,11 +241,21 @@ impl Compute {
             }
             Prepared::Gathered(job, result) => Input::Gathered { job, result },
             Prepared::Searched(input) => input,
+            Prepared::Judged(_) => unreachable!("the event loop takes a case back itself"),
             Prepared::Postponed(step, shortage) => {
                 self.preparer.postpone(step, shortage);
                 return None;
             }
         })
+    }
+
+    /// Returns a case whose lookups are judged. Any other comes back as [`Prepared::Judged`].
+    pub fn judge(&mut self, case: Case, peer: &Peer) -> Option<Case> {
+        let Some(hearing) = self.judges.next(&case, peer.jobs(), &self.notes) else {
+            return Some(case);
+        };
+        self.preparer.judge(hearing, case);
+        None
     }
 
     /// An item is about to be fetched from these peers.
@@ -541,6 +555,7 @@ impl Compute {
         match event {
             Event::JobClosed { job, .. } => {
                 self.transcripts.close(job);
+                self.judges.sweep(jobs);
                 self.attempts.sweep(peer);
                 jobs.get(job)
                     .into_iter()
@@ -555,6 +570,7 @@ impl Compute {
             }
             Event::Reduced { job, .. } => {
                 self.merged.clear();
+                self.judges.sweep(jobs);
                 self.store.unpin_all(pins::gathered_for(job));
                 pins::release(&self.store, jobs, job);
                 self.ends.send_modify(|ends| *ends += 1);

@@ -15,6 +15,7 @@ use crate::{
     clock::{Clock, wall},
     compute::{
         Compute,
+        misses::judges::{Arrival, Case},
         native::{Saved, is_lent},
         preparer::Prepared,
         progress,
@@ -179,11 +180,13 @@ impl Driver {
                     while let Ok(saved) = sources.saved.try_recv() {
                         self.on_checkpoint(saved).await;
                     }
-                    self.on_finished(runs).await?;
+                    self.on_cases(runs.into_iter().map(|run| Arrival::Ran(run).into())).await?;
                 }
                 Some(saved) = sources.saved.recv() => self.on_checkpoint(saved).await,
-                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await,
-                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await,
+                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
+                Some(ended) = sources.fetched.recv() => {
+                    self.on_cases([Arrival::Fetched(ended).into()]).await?;
+                }
                 Some(request) = sources.requests.recv() => {
                     let effects = self.on_request(request);
                     self.perform(effects).await;
@@ -599,10 +602,35 @@ impl Driver {
         Ok(())
     }
 
-    async fn on_prepared(&mut self, prepared: Prepared) {
+    async fn on_prepared(&mut self, prepared: Prepared) -> Result<(), LoopError> {
+        if let Prepared::Judged(case) = prepared {
+            return self.on_cases([case]).await;
+        }
         if let Some(input) = self.compute.on_prepared(prepared) {
             self.tell(input).await;
         }
+        Ok(())
+    }
+
+    /// Passes the ends of runs and fetches on, once their lookups are judged.
+    async fn on_cases(&mut self, cases: impl IntoIterator<Item = Case>) -> Result<(), LoopError> {
+        let mut finished = Vec::new();
+        for case in cases {
+            let Some(case) = self.compute.judge(case, &self.peer) else {
+                continue;
+            };
+            for missed in case.inputs(self.peer.jobs()) {
+                self.tell(missed).await;
+            }
+            match case.arrival {
+                Arrival::Fetched(ended) => self.on_fetched(ended).await,
+                Arrival::Ran(run) => finished.push(run),
+            }
+        }
+        if !finished.is_empty() {
+            self.on_finished(finished).await?;
+        }
+        Ok(())
     }
 
     async fn on_fetched(&mut self, ended: FetchEnded) {

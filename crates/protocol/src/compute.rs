@@ -127,6 +127,12 @@ impl State {
             Input::FileSearched { asker, job, file } => {
                 file_queries::reply(context, asker, job, file)
             }
+            Input::Missed {
+                job,
+                files,
+                task,
+                why,
+            } => self.jobs.on_missed(job, files, task, &why),
             Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
             Input::Gathered { job, result } => self.jobs.on_gathered(context, job, result),
             Input::Expired { job, why } => {

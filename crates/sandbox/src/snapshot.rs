@@ -167,7 +167,7 @@ impl Snapshot {
         wasi::charge(store.as_context_mut(), 0)?;
         let (bytes, host) = memory.data_and_store_mut(store);
         host.clocks.resume(self.slept);
-        host.lookups = self.lookups.as_deref().cloned();
+        host.lookups = self.lookups.as_deref().map(Recorder::for_task);
         for extent in self.extents.iter() {
             let source = match extent.source {
                 Source::Own => &self.own,

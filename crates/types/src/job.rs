@@ -482,7 +482,10 @@ impl JobSpec {
     /// The terms on which a reduce program runs: always in the sandbox, and within its time limit.
     pub fn for_reduction(&self) -> Self {
         let mut job = self.clone();
-        job.native = None;
+        if job.native.take().is_some() {
+            // Without a folder, nobody would learn what the reduce program has missed.
+            job.folder = Some(Box::default());
+        }
         if let Some(folder) = &mut job.folder {
             folder.rows = false;
             folder.returns.clear();

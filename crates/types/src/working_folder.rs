@@ -9,12 +9,14 @@ use crate::{
     placeholder::{Row, fill_columns, with_index},
     tree,
 };
-use alloc::{string::String, vec::Vec};
+use alloc::{format, string::String, vec::Vec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The file under `/in` that has the values of `{input.path}`.
 pub const INPUT_PATHS: &str = ".input-paths.json";
+/// The folder under `/in` whose files list the [`HiddenEntry`]s of the sent folders.
+pub const HIDDEN_NAMES: &str = ".hidden-names";
 /// The longest row whose cells a task gets, in bytes of JSON.
 pub const ROW_BYTES_MAX: u64 = 1 << 20;
 
@@ -47,8 +49,8 @@ pub struct TaskFolder {
     pub returns: Vec<String>,
     /// The exit codes that count as success. If empty, only 0 does.
     pub ok_codes: Vec<i32>,
-    /// Whether the outcome has the run's [`Lookups`](crate::Lookups). Those of a check or a
-    /// reduction would reach nobody.
+    /// Whether the outcome has the run's [`Lookups`](crate::Lookups). Those of a check would reach
+    /// nobody.
     pub records_lookups: bool,
 }
 
@@ -61,6 +63,32 @@ pub struct FolderPlan {
     pub has_row: bool,
     /// The values of `{index}` and of the input's names.
     pub cells: Row,
+}
+
+/// A hidden file or folder in a sent folder. Tasks see its name, and not its content.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HiddenEntry {
+    pub path: String,
+    /// The length of a file in bytes. `None` for a folder.
+    pub len: Option<u64>,
+}
+
+impl HiddenEntry {
+    pub fn to_line(&self) -> String {
+        match self.len {
+            Some(len) => format!("{len}\t{}\n", self.path),
+            None => format!("folder\t{}\n", self.path),
+        }
+    }
+
+    /// Reads a line without its end. A stranger may have written it.
+    pub fn from_line(line: &str) -> Option<Self> {
+        let (len, path) = line.split_once('\t')?;
+        tree::is_path(path).then(|| Self {
+            path: path.into(),
+            len: len.parse().ok(),
+        })
+    }
 }
 
 /// Why the working folder of a job was refused.
@@ -84,21 +112,22 @@ pub enum InvalidFolder {
 impl WorkingFolder {
     /// The folder of a task, or of its check.
     pub fn plan(&self, job: &JobSpec, task: TaskIndex) -> FolderPlan {
-        let mut plan = self.plan_for_reading();
+        let mut plan = self.plan_for_reduction();
         plan.has_row = self.rows;
+        plan.folder.records_lookups = job.checked_by(task).is_none();
         if job.checked_by(task).is_none() {
             plan.cells = with_index(Row::new(), job.index_of(task));
             plan.folder.returns.clone_from(&self.returns);
             plan.folder.ok_codes.clone_from(&job.ok_codes);
-            plan.folder.records_lookups = true;
         }
         plan
     }
 
-    /// The folder of a run that only needs to find the job's files.
-    pub fn plan_for_reading(&self) -> FolderPlan {
+    /// The folder of a run that has no row, and returns no paths.
+    pub fn plan_for_reduction(&self) -> FolderPlan {
         let folder = TaskFolder {
             left_out: self.left_out.clone(),
+            records_lookups: true,
             ..TaskFolder::default()
         };
         FolderPlan {

@@ -20,7 +20,7 @@ pub struct Exec {
     ///
     /// Its daemon must be running. With PROGRAM, that program runs instead of the job's own.
     #[arg(long, value_name = "ID", requires = "number",
-        conflicts_with_all = ["input", "index", "args"])]
+        conflicts_with_all = ["input", "send", "index", "args"])]
     pub job: Option<String>,
     /// The number of the task to repeat: the value of its `{index}`
     #[arg(long = "task", value_name = "N", requires = "job")]
@@ -34,6 +34,9 @@ pub struct Exec {
     /// /in/DST. If DST is empty, the file (or the folder's contents) goes directly there.
     #[arg(short, long, value_name = "SRC[:DST]", value_parser = path())]
     pub input: Vec<PathBuf>,
+    /// Show the task this file or folder under the same path, as for `run`; can be repeated
+    #[arg(long, value_name = "PATH", value_parser = path())]
+    pub send: Vec<PathBuf>,
     /// Write the files that the task leaves to this folder, which must be empty or new
     #[arg(short, long, value_name = "DIR", value_parser = path())]
     pub output: Option<PathBuf>,

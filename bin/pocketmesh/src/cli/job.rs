@@ -182,6 +182,9 @@ pub struct Rerun {
     /// Put a file or folder under /in, in place of one that the job has there; can be repeated
     #[arg(short, long, value_name = "SRC:DST", value_parser = path())]
     pub input: Vec<PathBuf>,
+    /// Send this file or folder too, as for `run`; only for a sandboxed job; can be repeated
+    #[arg(long, value_name = "PATH", value_parser = path())]
+    pub send: Vec<PathBuf>,
     /// Take the job's program or script, and its files for /in, as they are now
     ///
     /// If any of them has changed, the command needs this flag or --unchanged. With --failed, it

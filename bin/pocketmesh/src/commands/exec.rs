@@ -5,10 +5,11 @@ mod account;
 pub mod repeat;
 
 use crate::cli::Exec;
+use crate::commands::run::paths::Paths;
 use crate::context::Context;
 use crate::job::inputs::{InputArgs, Inputs};
+use crate::job::origins;
 use crate::job::program::Program;
-use crate::job::result_folder::misses::owner::OwnerFolder;
 use crate::job::script::{Packages, Script};
 use crate::job::sources::{Source, checks::TASK_INPUT};
 use crate::outcome::{Error, Exit, Outcome};
@@ -23,7 +24,9 @@ use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{
     self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
 };
+use pocketmesh_node::misses::{folder::OwnerFolder, rules};
 use pocketmesh_types::job::{TaskLimits, check_names};
+use pocketmesh_types::placeholder::{Row, with_index};
 use pocketmesh_types::{Output, WorkingFolder, placeholder};
 use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
@@ -45,12 +48,17 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     }
     let activity = Arc::new(Activity::new(context, &args.input));
     activity.show("reading the program and its input");
+    let mut owner = None;
     let (task, earlier) = match (&args.job, args.number) {
         (Some(job), Some(number)) => {
             let (task, earlier) = repeat::fetch(context, &args, job, number).await?;
             (Work::Repeated(Box::new(task)), earlier)
         }
-        _ => (Work::New(Box::new(task(&args).await?)), None),
+        _ => {
+            let (task, folder) = task(&args).await?;
+            owner = Some(folder);
+            (Work::New(Box::new(task)), None)
+        }
     };
     let sandbox = sandbox(&args);
     let cores = NonZeroUsize::new(args.cores.into()).unwrap_or(NonZeroUsize::MIN);
@@ -72,8 +80,13 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
         output::foreign_note(&[stderr.trim_ascii_end(), b"\n"].concat());
     }
     let ran = ran.map_err(as_error)?;
-    if args.job.is_none() {
-        check_lookups(&args, &ran)?;
+    let miss = match &mut owner {
+        Some(owner) => miss_of(owner, &ran),
+        None => repeat::miss(context, &args, &ran).await?,
+    };
+    if let Some(miss) = miss {
+        output::foreign_note(&ran.stderr);
+        return Err(Error::failed(format!("the task has no result: {miss}")));
     }
     let prepared_in = context.started.elapsed().saturating_sub(ran.ran_in);
     if let Some(dir) = &args.output {
@@ -95,21 +108,12 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     })
 }
 
-/// Fails if the task has missed a file of the current folder, as it would in a job.
-fn check_lookups(args: &Exec, ran: &LocalRun) -> Result<(), Error> {
-    let script = args.program.as_deref().filter(|path| Script::is_at(path));
-    let mut owner = OwnerFolder::new(".".as_ref(), script);
-    if let Some(output) = &args.output {
-        owner.add_output(std::path::absolute(output).map_err(Error::failed)?);
-    }
+/// What the task has missed of the current folder, as it would in a job.
+fn miss_of(owner: &mut OwnerFolder, ran: &LocalRun) -> Option<String> {
     let files = ran.files.iter();
     let written = files.map(|file| (file.path.as_str(), Output::of(&file.bytes)));
-    let Some(miss) = owner.miss(&ran.lookups, &written.collect()) else {
-        return Ok(());
-    };
-    output::foreign_note(&ran.stderr);
-    let reason = miss.text("-i {}:{}");
-    Err(Error::failed(format!("the task has no result: {reason}")))
+    let miss = rules::miss(owner, &ran.lookups, &written.collect())?;
+    Some(miss.text("--send {}"))
 }
 
 impl Work {
@@ -155,8 +159,9 @@ fn leaves_a_line_open(ran: &LocalRun) -> bool {
         || io::stderr().is_terminal() && is_open(&ran.stderr)
 }
 
-/// Checks the arguments, and reads the program and its inputs.
-async fn task(args: &Exec) -> Result<LocalTask, Error> {
+/// Checks the arguments, and reads the program and its inputs. Also returns the folder against which
+/// the task is judged.
+async fn task(args: &Exec) -> Result<(LocalTask, OwnerFolder), Error> {
     let inputs = InputArgs::new(&args.input)?;
     let program = args.program.as_deref();
     let program = program.ok_or_else(|| Error::usage("name the program to run"))?;
@@ -175,8 +180,15 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     let mut words = args.args.clone();
     let mut env = args.task.variables();
     check_names(words.iter()).map_err(Error::usage)?;
+    let mut paths = Paths::sending(&args.send)?;
+    let path = streams.first().map(Source::shown).unwrap_or_default();
+    paths.add_task(&placeholder::with_names(
+        with_index(Row::new(), args.index),
+        &path,
+    ))?;
+    let hidden = paths.send_with(&mut files)?;
     let left_out = Script::add_all(&program.script, &mut files)?;
-    let folder = program.may_search().then(|| WorkingFolder {
+    let folder = (program.may_search() || !args.send.is_empty()).then(|| WorkingFolder {
         left_out,
         ..WorkingFolder::default()
     });
@@ -190,7 +202,10 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
             bytes,
         })
     };
-    Ok(LocalTask {
+    let mut origins = origins::of_folders(args.output.as_deref());
+    origins.extend(origins::of_local(&files));
+    let owner = OwnerFolder::new(&origins, program.id, &words);
+    let task = LocalTask {
         program: program.module,
         name: program.name,
         args: with_names(&words, &streams)?,
@@ -201,11 +216,13 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
             .files()
             .iter()
             .map(read)
+            .chain(hidden.file().map(Ok))
             .collect::<Result<_, Error>>()?,
         input_name: name,
         folder,
         limits,
-    })
+    };
+    Ok((task, owner))
 }
 
 /// Replaces the names of the input, as the workers of a job do.

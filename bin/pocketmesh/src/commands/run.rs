@@ -6,7 +6,7 @@ mod ending;
 pub mod follow;
 pub mod forecast;
 pub mod native;
-mod paths;
+pub mod paths;
 mod plan;
 pub mod progress;
 mod rows;
@@ -471,7 +471,7 @@ pub async fn fetch(
         Exit::Complete if !returned.is_whole() => Exit::Partial,
         exit => exit,
     };
-    // The daemon counts a task with a miss as a success, so it would not run that again.
+    // The daemon would not repeat a task whose miss only this command has found.
     let may_rerun = !report.provisional && context.custodian.is_none() && misses.is_empty();
     if !report.failed.is_empty() && may_rerun {
         let rerun = ending::rerun_hint(

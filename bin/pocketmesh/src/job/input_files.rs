@@ -1,11 +1,13 @@
 //! Files and folders that every task finds under `/in`. All of them are found and checked before
 //! anything is uploaded.
 
+mod hidden;
 mod upload;
 mod walk;
 
 use crate::outcome::Error;
 use crate::{job::sources, system::whole_file};
+pub use hidden::HiddenNames;
 use pocketmesh_node::home::Size;
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;

@@ -6,6 +6,7 @@ use crate::job::sources;
 use crate::outcome::Error;
 use pocketmesh_api::{Client, InputFile, Origin, Report, task::LIST_ORIGINS};
 use pocketmesh_types::BlobId;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, absolute};
 
 /// The origins of a program's module, and of `files` that became the `uploaded` ones.
@@ -20,19 +21,48 @@ pub fn of(
     program.into_iter().chain(files).collect()
 }
 
-/// The origin of a sandboxed job's working folder. Workers never learn it.
-pub fn of_current_folder() -> Option<Origin> {
+/// The origins of `files` for a run on this device, which uploads none of them.
+pub fn of_local(files: &InputFiles) -> impl Iterator<Item = Origin> {
+    let files = files.files().iter();
+    files.filter_map(|file| origin(&file.place, &file.path, BlobId::default()))
+}
+
+/// The origins of the folders against which lookups are judged: the current one, and that of the
+/// `result`. Workers never learn them.
+pub fn of_folders(result: Option<&Path>) -> Vec<Origin> {
+    let here = std::env::current_dir().ok().and_then(|path| {
+        Some(Origin {
+            inode: path.metadata().ok().map(|about| about.ino()),
+            ..of_folder(Origin::WORKING_FOLDER, &path)?
+        })
+    });
+    here.into_iter().chain(of_result(result)).collect()
+}
+
+/// The origin of the folder of `-o`, if there is one.
+pub fn of_result(folder: Option<&Path>) -> Option<Origin> {
+    of_folder(Origin::RESULT_FOLDER, &absolute(folder?).ok()?)
+}
+
+fn of_folder(place: &str, path: &Path) -> Option<Origin> {
     Some(Origin {
-        place: Origin::WORKING_FOLDER.into(),
-        path: std::env::current_dir().ok()?.to_str()?.into(),
+        place: place.into(),
+        path: path.to_str()?.into(),
         blob: BlobId::default(),
+        inode: None,
     })
+}
+
+/// The origin of the table of `--rows`.
+pub fn of_rows(path: &Path) -> Option<Origin> {
+    let found = origin(Origin::ROWS, path, BlobId::default())?;
+    let blob = input_files::hash(path).ok()?.id;
+    Some(Origin { blob, ..found })
 }
 
 /// The path of what has this place in a job.
 pub fn path_of<'a>(origins: &'a [Origin], place: &str) -> Option<&'a str> {
-    let origin = origins.iter().find(|origin| origin.place == place)?;
-    Some(&origin.path)
+    Some(&Origin::find(origins, place)?.path)
 }
 
 /// The folder below which a job returns paths, if it does.
@@ -59,6 +89,7 @@ fn origin(place: &str, path: &Path, blob: BlobId) -> Option<Origin> {
         place: place.into(),
         path: path.to_str()?.into(),
         blob,
+        inode: None,
     })
 }
 

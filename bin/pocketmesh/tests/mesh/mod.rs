@@ -21,6 +21,7 @@ mod large;
 mod lost;
 mod manners;
 mod memory;
+mod misses;
 mod models;
 mod native;
 mod open;

@@ -399,6 +399,7 @@ pub fn task(id: JobId, index: u64) -> JobTask {
     JobTask {
         job: id,
         is_unresolved: false,
+        miss: None,
         spec: JobSpec {
             program: BlobId::of(b"p"),
             program_len: 1,

@@ -2,6 +2,7 @@
 //! has failed is repeated. specs/protocol/journal.md §7.
 
 use super::{
+    misses::judges::{Case, Hearing},
     parts::{self, InputReader, InputsRead},
     reduce,
     results::{ResultFilter, Results},
@@ -27,6 +28,8 @@ pub enum Prepared {
     Gathered(JobId, Result<Gathered, String>),
     /// The result of a search among the large files.
     Searched(Input),
+    /// Files of a task that a further job has judged.
+    Judged(Case),
     /// A shortage has failed one of the first two.
     Postponed(Step, Shortage),
 }
@@ -93,6 +96,11 @@ impl Preparer {
     pub fn search(&self, search: impl FnOnce(&Store) -> Input + Send + 'static) {
         let store = self.store.clone();
         self.run(move || Prepared::Searched(search(&store)));
+    }
+
+    pub fn judge(&self, hearing: Hearing, case: Case) {
+        let store = self.store.clone();
+        self.run(move || Prepared::Judged(hearing.hold(&store, case)));
     }
 
     pub fn postpone(&mut self, mut step: Step, mut shortage: Shortage) {

@@ -4,8 +4,9 @@
 mod gather;
 
 use crate::{
-    compute::{pins, results::FilteredResults},
-    shortage::Shortage,
+    blobs::trees,
+    compute::{pins, results::FilteredResults, runner::keep_files},
+    shortage::{Shortage, outlast},
 };
 use gather::Outputs;
 use pocketmesh_api::Builtin;
@@ -13,7 +14,7 @@ use pocketmesh_blobs::{Durability, Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Executed, FanIn, Gathered, Groups, Inputs};
 use pocketmesh_sandbox::{self as sandbox, OutputData};
-use pocketmesh_types::{BlobId, Bytes, JobId, Output, TaskInput, limits};
+use pocketmesh_types::{BlobId, Bytes, JobId, Lookups, Outcome, Output, TaskInput, limits};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 
 /// How many outputs a run of this program reads. A count or a mean would change if the program
@@ -72,13 +73,27 @@ fn for_protocol(gathered: gather::Gathered) -> Gathered {
 }
 
 /// Keeps what is needed of a reduce program that ran on this device: its standard output, synced,
-/// and the end of its standard error.
+/// the end of its standard error, and its files, which may have lookups to judge.
 pub fn keep(store: &Store, executed: sandbox::Executed<OutputData>) -> Result<Executed, PutError> {
+    keep_files(store, &executed.written)?;
     make_durable(store, executed.written.stdout)?;
     Ok(Executed {
         outcome: executed.outcome,
         inline: vec![Bytes(end_of(store, executed.written.stderr)?)],
         took: executed.took,
+    })
+}
+
+/// The outcome of a reduce program whose lookups are judged, and so are no file that it has left.
+pub fn without_lookups(store: &Store, outcome: Outcome) -> io::Result<Outcome> {
+    let files = outlast(|| trees::read_folder(store, outcome.files))?;
+    if Lookups::files_besides(&files) > 0 {
+        return Ok(outcome);
+    }
+    Ok(Outcome {
+        files: Output::of(&[]),
+        files_bytes: 0,
+        ..outcome
     })
 }
 

@@ -656,6 +656,7 @@ mod tests {
             workers: vec![],
             input_len: 0,
             trusted: None,
+            miss: None,
         };
         results
             .put(&job, &[task(0), task(1), task(2)])

@@ -269,10 +269,7 @@ impl TaskRunner {
             written,
             took,
         } = executed;
-        let list = written
-            .tree()
-            .map(|tree| tree.to_text())
-            .unwrap_or_default();
+        keep_files(&self.store, &written)?;
         let mut inline = Vec::new();
         for kept in [written.stdout, written.stderr] {
             match kept {
@@ -280,28 +277,14 @@ impl TaskRunner {
                 OutputData::Inline(bytes) if bytes.len() <= limits::INLINE_BYTES_MAX => {
                     inline.push(Bytes(bytes))
                 }
-                kept => self.keep(&kept)?,
+                kept => keep(&self.store, &kept)?,
             }
-        }
-        if !list.is_empty() {
-            self.store.put(list.as_bytes())?;
-            written
-                .files
-                .iter()
-                .try_for_each(|file| self.keep(&file.bytes))?;
         }
         Ok(Executed {
             outcome,
             inline,
             took,
         })
-    }
-
-    fn keep(&self, kept: &OutputData) -> Result<(), PutError> {
-        match kept {
-            OutputData::Inline(bytes) => self.store.put(bytes).map(drop),
-            OutputData::Stored(_) => Ok(()),
-        }
     }
 
     fn finish(&self, run: RunId, result: Result<Executed, Fault>) {
@@ -313,6 +296,23 @@ impl TaskRunner {
             self.runtime
                 .spawn(async move { finished.send(end).await.ok() });
         }
+    }
+}
+
+/// Puts the files that a task has written into the store, with their list.
+pub fn keep_files(store: &Store, written: &sandbox::Written<OutputData>) -> Result<(), PutError> {
+    let list = written.tree().map(|tree| tree.to_text());
+    let list = list.unwrap_or_default();
+    if !list.is_empty() {
+        store.put(list.as_bytes())?;
+    }
+    (written.files.iter()).try_for_each(|file| keep(store, &file.bytes))
+}
+
+fn keep(store: &Store, kept: &OutputData) -> Result<(), PutError> {
+    match kept {
+        OutputData::Inline(bytes) => store.put(bytes).map(drop),
+        OutputData::Stored(_) => Ok(()),
     }
 }
 

@@ -9,7 +9,7 @@ mod added;
 use crate::{
     answers::{on_disk, put_failure},
     blobs::trees,
-    compute::{checks, results::FilteredResults, sent},
+    compute::{checks, misses, results::FilteredResults, sent},
     shortage::outlast,
 };
 use futures::{StreamExt, TryStreamExt, stream};
@@ -182,7 +182,7 @@ impl Returns {
         let (job, rows) = self.0.as_ref()?;
         let row = rows.get(result.task as usize).cloned().unwrap_or_default();
         let paths = job.returns_of(&row).ok();
-        paths.filter(|_| result.outcome.is_some_and(|it| job.is_success(it.exit)))
+        paths.filter(|_| result.has_succeeded(job))
     }
 
     /// Whether the removals and modes of this result count.
@@ -226,7 +226,7 @@ fn lines_of(
                 }
             }
             Entry::File(file) if path == Lookups::FILE => {
-                lines.with_room(path.len()).lookups = Some(read_lookups(store, file.content)?);
+                lines.with_room(path.len()).lookups = Some(misses::read_lookups(store, file.content)?);
             }
             Entry::File(file) => lines.with_room(path.len()).files.push(OutputFile {
                 is_added: is_added && added::is_data(&path, file.mode),
@@ -306,18 +306,6 @@ impl Lines {
 fn read_changes(store: &Store, text: Output) -> io::Result<Changes> {
     let bytes = outlast(|| store.get(text.id, text.len.min(FOLDER_LIST_BYTES_MAX)))?;
     Ok(serde_json::from_slice(&bytes)?)
-}
-
-fn read_lookups(store: &Store, text: Output) -> io::Result<Lookups> {
-    // The sandbox writes no longer one, and a line has room only for so much.
-    if text.len > Lookups::BYTES_MAX as u64 {
-        return Ok(Lookups {
-            is_incomplete: true,
-            ..Lookups::default()
-        });
-    }
-    let bytes = outlast(|| store.get(text.id, text.len))?;
-    Ok(Lookups::from_text(&String::from_utf8_lossy(&bytes)))
 }
 
 /// Counts the files that a job's tasks left. Returns `None` for a job with too many tasks to look

@@ -1,18 +1,29 @@
-//! Remembers where the owner has the program and the files of a job, for `job rerun`.
+//! Remembers where the owner has the program and the files of a job, for `job rerun`, and the
+//! folder against which its lookups are judged.
 
 use super::ControlServer;
 use crate::{
     answers::{on_disk, put_failure},
+    compute::misses::folder::has_inode,
     driver::Driver,
 };
 use pocketmesh_api::{Answer, Failure, Origin};
 use pocketmesh_types::{JobId, Output};
 
-/// Stores the list. The caller has to pin it. No result relies on it, so no job waits for a sync.
-pub(super) async fn put(server: &ControlServer, origins: Vec<Origin>) -> Answer<Output> {
+/// Stores the list. The caller has to pin it. No job waits for a sync: if a power cut takes the
+/// list, the tasks that have to be judged fail.
+pub(super) async fn put(server: &ControlServer, mut origins: Vec<Origin>) -> Answer<Output> {
     if origins.is_empty() {
         return Ok(Output::default());
     }
+    let seen = on_disk(move || {
+        // A system service may lack the owner's home folder, or have another `/tmp`.
+        for origin in &mut origins {
+            origin.inode = origin.inode.filter(|&inode| has_inode(&origin.path, inode));
+        }
+        origins
+    });
+    let origins = seen.await?;
     let text = serde_json::to_vec(&origins).map_err(Failure::internal)?;
     let list = Output::of(&text);
     if !server.store.contains(list.id) {

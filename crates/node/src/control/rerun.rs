@@ -288,6 +288,7 @@ async fn options(
 ) -> Answer<JobOptions> {
     let mut replaced = BTreeSet::from_iter(request.files.iter().map(|file| &*file.path));
     replaced.extend(request.program.map(|_| ""));
+    replaced.extend(request.origins.iter().map(|origin| &*origin.place));
     let mut all = origins::list(server, id).await?;
     all.retain(|origin| !replaced.contains(&*origin.place));
     all.extend_from_slice(&request.origins);

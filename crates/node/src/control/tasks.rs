@@ -53,7 +53,8 @@ async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<J
             .as_ref()
             .is_some_and(|result| result.outcome.is_none()),
         trusted: result.as_ref().and_then(|result| result.trusted),
-        outcome: result.and_then(|result| result.outcome),
+        outcome: result.as_ref().and_then(|result| result.outcome),
+        miss: result.and_then(|result| result.miss),
     })
 }
 

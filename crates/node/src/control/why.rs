@@ -64,10 +64,7 @@ async fn job_grid(server: &ControlServer, (id, range): (JobId, GridRange)) -> An
     let search = move || {
         for result in results.of_job(&id) {
             let result = result.map_err(Failure::internal)?;
-            if !result
-                .outcome
-                .is_some_and(|outcome| spec.is_success(outcome.exit))
-            {
+            if !result.has_succeeded(&spec) {
                 grid::add_failure(&mut grid, result.task);
             }
         }

@@ -186,9 +186,7 @@ impl TaskLister {
     }
 
     fn state_of(&self, result: &FinalTask) -> TaskState {
-        let succeeded = result
-            .outcome
-            .is_some_and(|outcome| self.spec.is_success(outcome.exit));
+        let succeeded = result.has_succeeded(&self.spec);
         match (succeeded, self.finals.has(result.task)) {
             (true, true) => TaskState::Final,
             (true, false) => TaskState::Held,
@@ -201,7 +199,13 @@ impl TaskLister {
         let stderr = stderr_end(result, store, FailedTask::STDERR_BYTES_MAX).unwrap_or_default();
         let mut stderr = String::from_utf8_lossy(&stderr).into_owned();
         let exit = result.outcome.map(|outcome| outcome.exit.to_string());
-        let exit = exit.or_else(|| take_reason(&mut stderr));
+        let has_program_failed = (result.outcome).is_some_and(|it| !self.spec.is_success(it.exit));
+        let exit = match (exit, &result.miss) {
+            // The miss is the likely cause of the failure.
+            (Some(exit), Some(miss)) if has_program_failed => Some(format!("{exit}; {miss}")),
+            (_, Some(miss)) => Some(miss.clone()),
+            (exit, None) => exit.or_else(|| take_reason(&mut stderr)),
+        };
         FailedTask {
             index: self.spec.index_of(result.task),
             exit: exit.unwrap_or_else(|| "no device could finish it".into()),
@@ -386,6 +390,7 @@ mod tests {
             workers: Vec::new(),
             input_len: 0,
             trusted: None,
+            miss: None,
         }
     }
 

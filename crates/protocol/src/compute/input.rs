@@ -36,6 +36,15 @@ pub enum Input {
     },
     /// The size of all files of a tree. The driver reports it before it reports their arrival.
     FilesMeasured { tree: BlobId, bytes: u64 },
+    /// A task of our own job that has left these files has missed one of its owner's. The driver
+    /// reports it before their arrival, or before the end of the run that has written them.
+    Missed {
+        job: JobId,
+        files: BlobId,
+        /// The task that has run here. `None` for all tasks that wait for the files.
+        task: Option<TaskIndex>,
+        why: String,
+    },
     /// Inputs of our own job were read, as [`Effect::ReadParts`](super::Effect::ReadParts) asked.
     PartsRead {
         job: JobId,

@@ -191,6 +191,11 @@ impl Jobs {
         self.runs.get(run).copied()
     }
 
+    /// The job whose outputs this run merges.
+    pub fn reduced_by(&self, run: &RunId) -> Option<JobId> {
+        self.reductions.runs().get(run).copied()
+    }
+
     /// The number of runs of our own jobs that are under way here.
     pub fn own_runs(&self) -> usize {
         let queued: usize = self.table.open().map(|job| job.own_runs().queued()).sum();
@@ -569,6 +574,12 @@ impl Jobs {
         self.table
             .change_open(context, |job, context| job.on_output(context, item, found));
         self.after(context);
+    }
+
+    /// These files of a task, or of all that wait for them, show a miss.
+    pub fn on_missed(&mut self, job: JobId, files: BlobId, task: Option<TaskIndex>, why: &str) {
+        self.table
+            .with(&job, |job| job.finals().on_missed(files, task, why));
     }
 
     /// A shortage on this device has delayed a fetch, which is about to fail.

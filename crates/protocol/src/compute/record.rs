@@ -245,6 +245,17 @@ pub struct FinalTask {
     /// The trusted worker or lender on whose word the result rests, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted: Option<PeerId>,
+    /// What the task has missed of its owner's files, in words. It has failed then, although its
+    /// outcome is right and is paid for. specs/protocol/working-folder.md §3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub miss: Option<String>,
+}
+
+impl FinalTask {
+    /// Whether the owner of its job can use the result.
+    pub fn has_succeeded(&self, job: &JobSpec) -> bool {
+        self.miss.is_none() && self.outcome.is_some_and(|it| job.is_success(it.exit))
+    }
 }
 
 fn is_zero(number: &u16) -> bool {

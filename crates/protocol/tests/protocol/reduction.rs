@@ -107,6 +107,7 @@ pub fn final_task(task: TaskIndex, outcome: Option<Outcome>) -> FinalTask {
         workers: Vec::new(),
         input_len: 0,
         trusted: None,
+        miss: None,
     }
 }
 

@@ -3,10 +3,13 @@
 //!
 //! The program notices nothing of this: every call has the same answer and the same cost.
 
+mod searches;
+
 use super::errno::Errno;
 use super::host::Host;
 use super::tree::Ino;
 use pocketmesh_types::{Lookups, folder::is_within, limits};
+use searches::Searches;
 use std::collections::BTreeSet;
 
 /// What a path or a name counts towards [`Lookups::BYTES_MAX`], besides its bytes. This bounds their
@@ -34,6 +37,7 @@ pub(super) enum Purpose {
 pub(crate) struct Recorder {
     lookups: Lookups,
     bytes: usize,
+    searches: Searches,
 }
 
 impl Recorder {
@@ -64,8 +68,19 @@ impl Recorder {
         !self.lookups.is_incomplete
     }
 
+    /// The same lookups for a task that begins after this warm-up.
+    pub(crate) fn for_task(&self) -> Self {
+        Self {
+            searches: Searches::default(),
+            ..self.clone()
+        }
+    }
+
     fn list<'a>(&mut self, path: &str, names: impl Iterator<Item = &'a str>) {
         if self.lookups.is_incomplete || self.lookups.listed.contains_key(path) {
+            return;
+        }
+        if is_within(path, "in") && self.searches.on_listing(path) {
             return;
         }
         let names = BTreeSet::from_iter(names.map(String::from));
@@ -83,8 +98,17 @@ pub(super) fn note_path(host: &mut Host, fd: u32, path: &str, purpose: Purpose) 
     };
     let nodes = host.files.nodes();
     let place = nodes.resolve(base.ino, path);
+    let found = place.as_ref().ok().and_then(|place| nodes.at(place).ok());
+    let tested = found.flatten().filter(|_| purpose == Purpose::Test);
+    if let Some(searched) = recorder.searches.on_call(path, tested) {
+        recorder.lookups.listed.remove(&searched);
+    }
+    let is_withheld = (found.flatten()).is_some_and(|ino| nodes.withheld_len(ino).is_some());
+    if is_withheld && matches!(purpose, Purpose::Open | Purpose::Remove) {
+        return recorder.miss(join(&base.path, path), Purpose::Open);
+    }
     let is_missing = match &place {
-        Ok(place) => nodes.at(place) == Ok(None),
+        Ok(_) => found == Some(None),
         // A path that leads above its start is not permitted.
         Err(errno) => matches!(errno, Errno::Noent | Errno::Perm) && !path.is_empty(),
     };
@@ -123,11 +147,8 @@ pub(super) fn note_listing(host: &mut Host, fd: u32, ino: Ino) {
     let (Some(recorder), Ok(open)) = (&mut host.lookups, host.descriptors.directory(fd)) else {
         return;
     };
-    let mut names = host.files.nodes().entries(ino).peekable();
-    // If a job has files, `/in` means those. Python lists it to find the modules of a script.
-    if !is_within(&open.path, "in") || names.peek().is_none() {
-        recorder.list(&open.path, names.map(|(name, _)| name));
-    }
+    let names = host.files.nodes().entries(ino);
+    recorder.list(&open.path, names.map(|(name, _)| name));
 }
 
 /// The path in the working folder to which `path` leads from the directory at `base`.

@@ -88,8 +88,10 @@ fn of_descriptor(guest: &mut Guest<'_>, fd: u32, at: u32) -> CallResult {
 
 fn write(guest: &mut Guest<'_>, ino: Ino, at: u32) -> CallResult {
     let host = guest.host();
-    let kind = &host.files.nodes().node(ino).kind;
-    let bytes = stat(DEVICE, ino, filetype(kind), kind.len(), host.clocks.start());
+    let nodes = host.files.nodes();
+    let kind = &nodes.node(ino).kind;
+    let len = nodes.withheld_len(ino).unwrap_or_else(|| kind.len());
+    let bytes = stat(DEVICE, ino, filetype(kind), len, host.clocks.start());
     guest.write(at, &bytes)
 }
 

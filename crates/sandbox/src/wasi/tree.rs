@@ -13,6 +13,7 @@
 mod chunks;
 mod collect;
 mod folder;
+mod hidden;
 mod inputs;
 mod node;
 mod rename;
@@ -55,6 +56,8 @@ pub(super) struct Nodes {
     has_folder: bool,
     /// The job's files in that folder, by the paths that they had at the start.
     placed: BTreeMap<String, Ino>,
+    /// The empty nodes that stand for hidden entries, with the lengths that these have.
+    withheld: BTreeMap<Ino, u64>,
 }
 
 impl Nodes {
@@ -66,6 +69,7 @@ impl Nodes {
             given: 0,
             has_folder: false,
             placed: BTreeMap::new(),
+            withheld: BTreeMap::new(),
         };
         nodes.insert(Directory::new(ROOT, true), 0);
         // The program starts with a descriptor for it.

@@ -108,6 +108,23 @@ fn misses_and_listings_are_recorded() {
 }
 
 #[test]
+fn a_hidden_entry_has_a_name_but_is_never_read_or_returned_unnoticed() {
+    let list = b"9\tdata/.env\nfolder\t.git\n1\t../above\n1\tlog\n";
+    let (mut task, contents) =
+        with_files(&[(".hidden-names/1", list), ("data/a", b"a"), ("log", b"1")]);
+    task.folder = in_folder(&["data"]).0.folder;
+    let mut script = Script::default();
+    script.open(".", DIRECTORY, READ, value(4));
+    script.readdir(4, 4096, 0, FINE);
+    script.stat("in/.hidden-names", NOENT);
+    script.open("data/.env", 0, READ, value(5));
+    script.open("log", 0, READ, value(6));
+    let ran = script.run_with(task, contents);
+    let text = "opened\tdata/.env\ntested\tin/.hidden-names\nlisted\t.\t.git\tdata\tlog\n";
+    assert_eq!(files(&ran), [(Lookups::FILE, text), ("data/a", "a")]);
+}
+
+#[test]
 fn a_full_record_says_so_and_no_program_writes_its_own() {
     let mut forges = Script::default();
     write(&mut forges, Lookups::FILE, "forged");

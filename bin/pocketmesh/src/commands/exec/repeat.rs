@@ -8,9 +8,9 @@ use crate::outcome::Error;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB, builtin::Runtime};
-use pocketmesh_node::local::{LocalFile, RepeatedTask};
+use pocketmesh_node::local::{LocalFile, LocalRun, RepeatedTask};
 use pocketmesh_types::tree::Tree;
-use pocketmesh_types::{Outcome, Output};
+use pocketmesh_types::{Lookups, Outcome, Output};
 
 /// Fetches a task, and the outcome that it has in its job. The limits, the variables and the
 /// program of the command line replace those of the job.
@@ -36,6 +36,16 @@ pub async fn fetch(
         .retain(|(name, _)| variables.iter().all(|(new, _)| new != name));
     spec.env.extend(variables);
     Ok((repeated, outcome))
+}
+
+/// What the task has missed in its job, if this run has looked for the same and left the same.
+pub async fn miss(context: &Context, args: &Exec, ran: &LocalRun) -> Result<Option<String>, Error> {
+    let task = args.job.as_deref().zip(args.number);
+    let Some(task) = task.filter(|_| ran.lookups != Lookups::default()) else {
+        return Ok(None);
+    };
+    let JobTask { outcome, miss, .. } = context.client().call(DESCRIBE_TASK, task).await?;
+    Ok(miss.filter(|_| outcome.is_some_and(|it| it.files == ran.outcome.files)))
 }
 
 /// Puts a script in place of the job's own script or program.

@@ -34,11 +34,19 @@ async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<B
     let activity = Activity::new(context, &[]);
     activity.show("looking for changed files");
     let earlier = Earlier::fetch(&client, &args.job).await?;
+    repair.send(&args.send, &earlier)?;
     if let Some(script) = args.program.as_ref().filter(|path| Script::is_at(path)) {
         repair.take_script(script, &earlier)?;
     }
     let changed = repair.changed(&earlier);
     drop(activity);
+    if let Some(table) = Origin::find(&changed, Origin::ROWS).filter(|_| !args.unchanged) {
+        return Err(Error::usage(format!(
+            "{} has changed since the job began, and a job that runs again keeps its rows: use \
+             `run` for the new rows, or --unchanged for the old ones",
+            one_line(&table.path)
+        )));
+    }
     if let Some(files) = listed(&changed) {
         if args.changed {
             context.note(run::row("changed", files));
@@ -57,7 +65,7 @@ async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<B
         context.note(run::row("files", note));
     }
     let activity = Activity::new(context, &[]);
-    let request = repair.upload(&client, args, &activity).await?;
+    let request = repair.upload(&client, args, &earlier, &activity).await?;
     activity.show("preparing the job");
     let job = activity
         .wait_for(client.call(RERUN_JOB, (&args.job, &request)))

@@ -10,7 +10,7 @@ use crate::{
     job::summary::{gain, trust},
 };
 use pocketmesh_api::{
-    FailedTask, JobSummary, Promise, Report, Spending, Unchecked, task::LIST_ORIGINS,
+    FailedTask, JobSummary, Origin, Promise, Report, Spending, Unchecked, task::LIST_ORIGINS,
 };
 use pocketmesh_node::home::Size;
 use pocketmesh_types::text::quoted;
@@ -157,7 +157,8 @@ pub async fn rerun_hint(
     let id = &report.job.to_string();
     let mut line = command(context, "job rerun", id) + " --failed";
     let origins = context.client().call(LIST_ORIGINS, id).await;
-    if origins.is_ok_and(|origins| !origins.is_empty()) {
+    let may_be_repaired = |origin: &Origin| origin.place.is_empty() || origin.is_input_file();
+    if origins.is_ok_and(|origins| origins.iter().any(may_be_repaired)) {
         line += " --changed";
     }
     // A native task names the limit that has ended it.

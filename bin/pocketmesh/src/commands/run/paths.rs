@@ -1,7 +1,7 @@
 //! The paths of `--send` and `--return`, task by task. specs/protocol/working-folder.md.
 
 use crate::cli::Run;
-use crate::job::input_files::{InputFiles, Placement};
+use crate::job::input_files::{HiddenNames, InputFiles, Placement};
 use crate::job::result_folder::returned;
 use crate::job::sources::Source;
 use crate::outcome::Error;
@@ -29,12 +29,10 @@ pub struct Paths {
 impl Paths {
     pub fn of(args: &Run) -> Result<Self, Error> {
         let flags = &args.command;
-        let sent = flags.send.iter().map(|path| text_of(path));
         let paths = Self {
-            sent: sent.collect::<Result<_, _>>()?,
             returns: flags.returns.clone(),
             is_native: flags.native,
-            filled: BTreeSet::new(),
+            ..Self::sending(&flags.send)?
         };
         // A table has its own check, because its columns may have any name.
         if flags.rows.is_none() {
@@ -43,6 +41,17 @@ impl Paths {
             paths.all().try_for_each(|path| check_short_names(path))?;
         }
         Ok(paths)
+    }
+
+    /// Those of a sandboxed task that returns nothing.
+    pub fn sending(paths: &[PathBuf]) -> Result<Self, Error> {
+        let sent = paths.iter().map(|path| text_of(path));
+        Ok(Self {
+            sent: sent.collect::<Result<_, _>>()?,
+            returns: Vec::new(),
+            is_native: false,
+            filled: BTreeSet::new(),
+        })
     }
 
     pub fn all(&self) -> impl Iterator<Item = &String> {
@@ -108,10 +117,11 @@ impl Paths {
         (self.sent.iter()).any(|path| fill_columns(path, &row) != *path)
     }
 
-    /// Adds what the sandboxed tasks need to the job's `files`.
-    pub fn send_with(&self, files: &mut InputFiles) -> Result<(), Error> {
+    /// Adds what the sandboxed tasks need to the job's `files`. Returns what that leaves out.
+    pub fn send_with(&self, files: &mut InputFiles) -> Result<HiddenNames, Error> {
         let placements = self.filled.iter().map(|path| placement_of(path));
-        let sent = InputFiles::find_overlapping(&placements.collect::<Result<Vec<_>, _>>()?)?;
+        let placements = placements.collect::<Result<Vec<_>, _>>()?;
+        let sent = InputFiles::find_overlapping(&placements)?;
         if let Some(file) = sent
             .files()
             .iter()
@@ -122,7 +132,8 @@ impl Paths {
                 file.path.display()
             )));
         }
-        files.add(sent.files())
+        files.add(sent.files())?;
+        Ok(HiddenNames::find(&placements))
     }
 }
 

@@ -5,7 +5,7 @@ use super::paths::Paths;
 use super::rows::Rows;
 use crate::cli::{Layout, Run, Task, TrustedWorkers};
 use crate::format::terminal::one_line;
-use crate::job::input_files::InputFiles;
+use crate::job::input_files::{HiddenNames, InputFiles};
 use crate::job::inputs::{InputArgs, Inputs};
 use crate::job::origins;
 use crate::job::program::Program;
@@ -15,8 +15,8 @@ use crate::outcome::Error;
 use crate::ui::activity::{Activity, Preparing};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING};
 use pocketmesh_api::{
-    self as api, Attached, Chance, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce,
-    RunJob, Split, SubmitJob,
+    self as api, Attached, Chance, Client, ClientError, Code, Input, JobPrograms, Limits, Origin,
+    Reduce, RunJob, Split, SubmitJob,
 };
 use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
@@ -56,6 +56,9 @@ pub struct Plan {
     /// Whether each part begins with the first line of its source.
     header: bool,
     files: InputFiles,
+    hidden: HiddenNames,
+    /// The origins of its folders and its table.
+    places: Vec<Origin>,
     input_name: String,
     policy: Policy,
     answer_risk: Option<Chance>,
@@ -104,7 +107,7 @@ impl Plan {
         if let Some(native) = &native {
             native::add_command(args, native, &mut inputs.files)?;
         }
-        let rows = args.add_paths(&mut inputs, memory)?;
+        let (rows, hidden) = args.add_paths(&mut inputs, memory)?;
         let left_out = Script::add_all(
             scripts(program.as_ref(), reduce.as_ref()),
             &mut inputs.files,
@@ -125,9 +128,12 @@ impl Plan {
             (None, None) if streams.is_empty() => Tasks::Once,
             (None, None) => Tasks::Split(streams, split),
         };
+        let folder = args.folder(program.as_ref(), reduce.as_ref(), left_out);
         Ok(Self {
             name: args.name.clone(),
-            folder: args.folder(program.as_ref(), left_out),
+            places: args.places(folder.is_some()),
+            folder,
+            hidden,
             program,
             native,
             retries: args.command.retries,
@@ -252,14 +258,13 @@ impl Plan {
                 }
             }
         };
-        let files = self.files.upload(client, activity).await?;
+        let mut files = self.files.upload(client, activity).await?;
         // A script is one of the files.
         let module = self.program.as_ref().filter(|it| it.script.is_none());
         let module = self.program_path.as_deref().zip(module.map(|it| it.id));
         let mut origins = origins::of(module, &self.files, &files);
-        if self.folder.is_some() {
-            origins.extend(origins::of_current_folder());
-        }
+        origins.extend_from_slice(&self.places);
+        files.extend(self.hidden.upload(client).await?);
         Ok(RunJob {
             origins,
             job: self.job(input, files),
@@ -446,8 +451,12 @@ impl Run {
     }
 
     /// Checks the paths of all tasks, and adds what a sandboxed job sends to its `inputs`. Returns
-    /// the job's table.
-    fn add_paths(&self, inputs: &mut Inputs, memory: u64) -> Result<Option<Rows>, Error> {
+    /// the job's table, and the hidden files of its folders.
+    fn add_paths(
+        &self,
+        inputs: &mut Inputs,
+        memory: u64,
+    ) -> Result<(Option<Rows>, HiddenNames), Error> {
         let mut paths = Paths::of(self)?;
         let table = self.command.rows.as_ref();
         let rows = table.map(|table| Rows::read(table, self, &mut paths));
@@ -456,22 +465,34 @@ impl Run {
             paths.add_tasks(self.range.clone(), &inputs.streams, split)?;
         }
         let rows = rows.transpose()?;
-        paths.send_with(&mut inputs.files)?;
+        let hidden = paths.send_with(&mut inputs.files)?;
         inputs.files.check_input_name(&inputs.name)?;
         inputs.files.check_memory(memory)?;
-        Ok(rows)
+        Ok((rows, hidden))
+    }
+
+    /// The origins of the job's folders and of its table.
+    fn places(&self, has_folder: bool) -> Vec<Origin> {
+        let mut places = Vec::from_iter(self.command.rows.as_deref().and_then(origins::of_rows));
+        // The reduce program of a native job has a working folder too.
+        if has_folder || (self.command.native && self.reduce.is_some()) {
+            places.extend(origins::of_folders(self.output.as_deref()));
+        }
+        places
     }
 
     /// The working folder of a sandboxed job.
     fn folder(
         &self,
         program: Option<&Program>,
+        reduce: Option<&Program>,
         left_out: Vec<String>,
     ) -> Option<Box<WorkingFolder>> {
         let flags = &self.command;
         let is_asked_for =
             flags.rows.is_some() || !(flags.send.is_empty() && flags.returns.is_empty());
-        (program?.may_search() || is_asked_for).then(|| {
+        let may_search = program?.may_search() || reduce.is_some_and(Program::may_search);
+        (may_search || is_asked_for).then(|| {
             Box::new(WorkingFolder {
                 rows: flags.rows.is_some(),
                 returns: flags.returns.clone(),

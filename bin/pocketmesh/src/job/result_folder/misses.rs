@@ -1,31 +1,26 @@
-//! Fails the sandboxed tasks that have looked for something which their owner has, and did not send.
-//! specs/protocol/working-folder.md §3.
-//!
-//! This happens here, because no other device may learn what the owner's folder holds. A miss only
-//! ever causes a message: no file is sent for it.
+//! Judges the lookups of a job whose daemon cannot see the owner's folder: a custodian, or a system
+//! service. specs/protocol/working-folder.md §3.
 
 pub mod copy;
-pub mod owner;
 
 use crate::context::Context;
 use crate::format::quantity;
-use crate::job::{custody, origins};
+use crate::job::custody;
 use crate::outcome::Error;
 use copy::CopiedFolder;
 use futures::StreamExt;
-use owner::{OwnerFolder, Written};
-use pocketmesh_api::builtin::Runtime;
 use pocketmesh_api::report::TaskState;
-use pocketmesh_api::{Client, FailedTask, JobState, Origin, Report, ResultScope};
+use pocketmesh_api::{Client, FailedTask, JobState, Report, ResultScope};
 use pocketmesh_api::{result::LIST_FILES, task::LIST_ORIGINS};
-use pocketmesh_types::{Lookups, Output, placeholder};
+use pocketmesh_node::misses::{folder::OwnerFolder, rules, rules::Written};
+use pocketmesh_types::{Lookups, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// As many as a report lists.
 const DESCRIBED_MAX: usize = 1000;
 
-/// The tasks of one job that have missed something.
+/// The tasks of one job that have missed something, and that its daemon takes for successes.
 pub struct Misses {
     context: Context,
     /// The folder of `-o`.
@@ -70,7 +65,9 @@ impl Misses {
         if !report.has_lookups {
             return Ok(());
         }
-        let mut known = self.known(client, which, report).await?;
+        let Some(mut known) = self.known(client, which, report).await? else {
+            return Ok(());
+        };
         let mut reasons = BTreeMap::new();
         let id = report.job.to_string();
         let mut lists = client.call(LIST_FILES, (&id, which)).await?;
@@ -104,23 +101,27 @@ impl Misses {
         }
     }
 
+    /// `None` if the daemon has judged the tasks.
     async fn known(
         &self,
         client: &Client,
         which: ResultScope,
         report: &Report,
-    ) -> Result<Known, Error> {
+    ) -> Result<Option<Known>, Error> {
         if self.is_detached_step {
-            return CopiedFolder::open().map(Known::Copied);
+            return CopiedFolder::open().map(|copy| Some(Known::Copied(copy)));
         }
         let id = report.job.to_string();
         let origins = match self.context.custodian {
             Some(_) => custody::noted_origins(&self.context, report.job),
             None => client.call(LIST_ORIGINS, &id).await?,
         };
-        // Another client has submitted the job, or the note is lost. People fetch where they submit.
-        let folder = origins::path_of(&origins, Origin::WORKING_FOLDER).unwrap_or(".");
-        let mut owner = OwnerFolder::new(folder.as_ref(), script_of(report, &origins));
+        let is_seen = origins.iter().any(|origin| origin.inode.is_some());
+        if is_seen && self.context.custodian.is_none() {
+            return Ok(None);
+        }
+        // Without an origin, the current folder counts: people fetch where they submit.
+        let mut owner = OwnerFolder::new(&origins, report.program, &report.args);
         owner.ignore_newer_than(report.created);
         if let Some(output) = &self.output {
             owner.add_output(std::path::absolute(output).map_err(Error::failed)?);
@@ -129,11 +130,11 @@ impl Misses {
             let mut lists = client.call(LIST_FILES, (&id, which)).await?;
             while let Some(list) = lists.next().await.transpose()? {
                 for path in list.returned {
-                    owner.add_output(Path::new(folder).join(path));
+                    owner.add_output(path);
                 }
             }
         }
-        Ok(Known::Owner(owner))
+        Ok(Some(Known::Owner(owner)))
     }
 
     fn amend(&self, report: &mut Report, mut reasons: BTreeMap<u64, String>) {
@@ -170,15 +171,8 @@ impl Known {
     /// Why a task with these lookups has no result, if that is so.
     fn miss(&mut self, lookups: &Lookups, written: &Written<'_>) -> Option<String> {
         match self {
-            Self::Owner(owner) => Some(owner.miss(lookups, written)?.text("--send {}")),
+            Self::Owner(owner) => Some(rules::miss(owner, lookups, written)?.text("--send {}")),
             Self::Copied(copy) => copy.miss(lookups),
         }
     }
-}
-
-/// Where the owner has the Python script that a job runs.
-fn script_of<'a>(report: &Report, origins: &'a [Origin]) -> Option<&'a Path> {
-    Runtime::with_any_id(report.program)?;
-    let argument = placeholder::fill(report.args.first()?, |_| "");
-    origins::path_of(origins, argument.strip_prefix("/in/")?).map(Path::new)
 }

@@ -3,6 +3,7 @@
 //!
 //! The bytes are copied from disk to disk, so memory does not grow with their number.
 
+use super::without_lookups;
 use crate::compute::results::{FilteredResults, stdout_of};
 use crate::compute::split::{SplitError, SplitInput, tabulate};
 use crate::shortage::Shortage;
@@ -92,11 +93,20 @@ impl Outputs<'_> {
         let mut tasks = 0u32;
         let mut last = None;
         for task in self.tasks() {
-            let FinalTask { task, outcome, .. } = task?;
+            let FinalTask {
+                task,
+                outcome,
+                stdout,
+                miss,
+                ..
+            } = task?;
+            if let Some(miss) = miss.filter(|_| is_level) {
+                return Err(GatherError::Failed(task, miss));
+            }
             let outcome = outcome.filter(|outcome| !is_level || outcome.is_success());
             if let Some(outcome) = outcome {
                 total = total.saturating_add(outcome.stdout.len);
-                last = Some(outcome);
+                last = Some((outcome, stdout));
             } else if is_level {
                 return Err(GatherError::Failed(
                     task,
@@ -113,7 +123,14 @@ impl Outputs<'_> {
         };
         match last {
             // The last level had a single task, so its output is the result.
-            Some(outcome) if is_level && tasks == 1 => Ok(Gathered::Reduced(outcome)),
+            Some((outcome, inline)) if is_level && tasks == 1 => {
+                // A merged output is read from the store, and a short one has come with its claim.
+                if inline.is_some() || outcome.stdout.is_empty() {
+                    let id = self.store.put_durable(&inline.unwrap_or_default())?;
+                    self.store.pin(id, owner);
+                }
+                Ok(Gathered::Reduced(without_lookups(self.store, outcome)?))
+            }
             _ if is_merged_here => Ok(Gathered::Joined(self.join(total, owner)?)),
             _ => Ok(Gathered::Level(self.group(fan_in, owner)?)),
         }
@@ -319,6 +336,7 @@ mod tests {
                     workers: vec![],
                     input_len: 0,
                     trusted: None,
+                    miss: None,
                 };
                 self.results.put(&job, &[result]).expect("put");
             }

@@ -32,8 +32,18 @@ struct Row<'a> {
     input_len: u64,
     fuel: u64,
     stdout: Option<&'a [u8]>,
-    /// `None` stands for [`USUAL`].
-    rest: Option<Rest<'a>>,
+    #[serde(borrow)]
+    end: End<'a>,
+}
+
+/// How a task has ended. A new variant goes last, so that stored rows keep their meaning.
+#[derive(Serialize, Deserialize)]
+enum End<'a> {
+    /// Stands for [`USUAL`].
+    Usual,
+    Other(#[serde(borrow)] Rest<'a>),
+    /// With what the task has missed.
+    Missed(#[serde(borrow)] Rest<'a>, &'a str),
 }
 
 /// The fields that are the same in most results. An [`Output`] is `None` if it is [`implied`].
@@ -100,7 +110,11 @@ impl Head {
         let list = |at: usize| self.0.get(at).ok_or(io::ErrorKind::InvalidData);
         let workers = list(row.workers % base)?;
         let trusted = (row.workers / base).checked_sub(1).map(list).transpose()?;
-        let rest = row.rest.unwrap_or(USUAL);
+        let (rest, miss) = match row.end {
+            End::Usual => (USUAL, None),
+            End::Other(rest) => (rest, None),
+            End::Missed(rest, miss) => (rest, Some(miss.into())),
+        };
         let [stdout, stderr, files] = rest.outputs;
         Ok(FinalTask {
             task: row.task,
@@ -117,6 +131,7 @@ impl Head {
             workers: workers.clone(),
             input_len: row.input_len,
             trusted: trusted.and_then(|list| list.first().copied()),
+            miss,
         })
     }
 }
@@ -146,7 +161,11 @@ impl<'a> Row<'a> {
             input_len: result.input_len,
             fuel: outcome.map_or(0, |outcome| outcome.fuel.0),
             stdout,
-            rest: (rest != USUAL).then_some(rest),
+            end: match &result.miss {
+                Some(miss) => End::Missed(rest, miss),
+                None if rest == USUAL => End::Usual,
+                None => End::Other(rest),
+            },
         }
     }
 }
@@ -184,6 +203,7 @@ pub(crate) mod tests {
             workers: vec![PeerId([7; 32])],
             input_len: 64,
             trusted: None,
+            miss: None,
         }
     }
 
@@ -198,6 +218,7 @@ pub(crate) mod tests {
     #[test]
     fn unusual_results_come_back_as_they_were() {
         let mut results = vec![printed(3, b"out"); 7];
+        results[0].miss = Some("it has looked for more".into());
         results[1].outcome = None;
         results[2].stdout = None;
         results[3].stderr = Some(b"not what the outcome states"[..].into());

@@ -54,10 +54,7 @@ impl Successes {
         let results = server.results.filtered(finals).of_job(&id);
         let successes = results.filter(move |read| match read {
             // A task whose output is gone runs again, too.
-            Ok(result) => {
-                result.outcome.is_some_and(|it| spec.is_success(it.exit))
-                    && has_outputs(result, &store)
-            }
+            Ok(result) => result.has_succeeded(&spec) && has_outputs(result, &store),
             Err(_) => true,
         });
         (Box::new(successes) as Box<dyn Iterator<Item = _> + Send>).peekable()

@@ -82,6 +82,8 @@ pub struct Held {
     pub(super) outcome: Outcome,
     /// The length of the task's input, in bytes.
     pub(super) input_len: u64,
+    /// Whether the task has missed a file of its owner.
+    pub(super) has_missed: bool,
 }
 
 impl Held {
@@ -267,6 +269,7 @@ impl Audits {
             claim: delivery.claim,
             outcome,
             input_len: delivery.result.input_len,
+            has_missed: delivery.result.miss.is_some(),
         };
         self.held.insert(task, Box::new(held));
         Some(held)

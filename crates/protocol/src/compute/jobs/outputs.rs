@@ -4,9 +4,10 @@
 use crate::{compute::verification::Ballot, input::Item};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
+    string::String,
     vec::Vec,
 };
-use pocketmesh_types::{Outcome, Output, PeerId, TaskIndex};
+use pocketmesh_types::{BlobId, Outcome, Output, PeerId, TaskIndex};
 
 /// The outputs that a job fetches from its workers.
 ///
@@ -16,6 +17,8 @@ pub struct Outputs {
     awaited: BTreeMap<Item, Awaited>,
     /// The fetched outputs of each task that is not settled yet.
     fetched: BTreeMap<TaskIndex, BTreeSet<Item>>,
+    /// What each of these tasks has missed, by the list of files that shows it.
+    misses: BTreeMap<TaskIndex, BTreeMap<BlobId, String>>,
     /// The tasks whose outputs are fetched again when their workers are back.
     postponed: BTreeSet<TaskIndex>,
 }
@@ -113,8 +116,24 @@ impl Outputs {
         self.fetched.entry(task).or_default().insert(item);
     }
 
-    /// Forgets which outputs of a task were fetched.
+    /// These files of a task, or of all that wait for them, show a miss.
+    pub fn on_missed(&mut self, files: BlobId, task: Option<TaskIndex>, why: &str) {
+        let awaited = self.awaited.get(&Item::Tree(files));
+        let waiting = awaited.into_iter().flat_map(|awaited| &awaited.tasks);
+        for &task in waiting.chain(&task) {
+            let misses = self.misses.entry(task).or_default();
+            misses.insert(files, why.into());
+        }
+    }
+
+    /// What a task with this outcome has missed.
+    pub fn miss(&self, task: TaskIndex, outcome: &Outcome) -> Option<String> {
+        self.misses.get(&task)?.get(&outcome.files.id).cloned()
+    }
+
+    /// Forgets which outputs of a task were fetched, and what they show.
     pub fn forget(&mut self, task: TaskIndex) {
+        self.misses.remove(&task);
         self.fetched.remove(&task);
     }
 

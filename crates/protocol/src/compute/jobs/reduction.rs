@@ -139,7 +139,7 @@ impl Reduction {
             stdin,
             files: job.files,
             input_name: String::new(),
-            folder: (job.folder.as_ref()).map(|folder| folder.plan_for_reading().into()),
+            folder: (job.folder.as_ref()).map(|folder| folder.plan_for_reduction().into()),
             limits: job.limits,
             epoch: job.epoch,
             clock_offset: Run::clock_offset(&job, 0, &seed),

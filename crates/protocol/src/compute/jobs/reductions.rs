@@ -11,12 +11,7 @@ use crate::{
     context::Context,
     record::RecordId,
 };
-use alloc::{
-    collections::BTreeMap,
-    format,
-    string::{String, ToString},
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
 use pocketmesh_types::{Bytes, Credits, JobId, Outcome};
 
 /// The reductions of those jobs that have one. It reads jobs, and changes none: a new level is
@@ -282,11 +277,14 @@ fn check_merged(outcome: Outcome) -> Result<Outcome, String> {
 fn last_line(stderr: Option<&Bytes>) -> String {
     let end = stderr.map(|bytes| &bytes[..]);
     let text = String::from_utf8_lossy(end.unwrap_or_default());
-    text.lines()
-        .next_back()
-        .unwrap_or_default()
-        .escape_debug()
-        .to_string()
+    let mut line = String::new();
+    for next in text.lines().next_back().unwrap_or_default().chars() {
+        match next {
+            '"' | '\'' => line.push(next),
+            _ => line.extend(next.escape_debug()),
+        }
+    }
+    line
 }
 
 /// Whether the outputs of a job can be merged. `None` while the job is running.

@@ -245,6 +245,7 @@ mod tests {
             workers: Vec::new(),
             input_len: 0,
             trusted: None,
+            miss: None,
         }
     }
 

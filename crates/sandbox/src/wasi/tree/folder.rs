@@ -8,7 +8,8 @@ use super::node::{Content, Ino, Kind};
 use super::{IN, Nodes, OUT, ROOT, TMP};
 use crate::shared_bytes::SharedBytes;
 use crate::task::CollectedFile;
-use pocketmesh_types::{TaskFolder, folder::is_within, limits, working_folder::INPUT_PATHS};
+use pocketmesh_types::working_folder::{HIDDEN_NAMES, INPUT_PATHS};
+use pocketmesh_types::{TaskFolder, folder::is_within, limits};
 
 /// Why the files of a task cannot stand for those of a local run.
 #[derive(Debug, thiserror::Error)]
@@ -31,8 +32,13 @@ impl Nodes {
         files: impl Iterator<Item = (&'a str, SharedBytes)>,
     ) {
         self.has_folder = true;
+        let mut hidden = Vec::new();
         for (path, bytes) in files {
             let top = path.split('/').next().unwrap_or_default();
+            if top == HIDDEN_NAMES {
+                hidden.push(bytes);
+                continue;
+            }
             if top == INPUT_PATHS || folder.left_out.iter().any(|name| name == top) {
                 continue;
             }
@@ -46,6 +52,7 @@ impl Nodes {
         for path in &folder.returns {
             self.make_parents(path);
         }
+        self.show_hidden(&hidden);
     }
 
     /// Returns the directory of `path` and its last name, unless a file or `/in` is in the way.
@@ -63,7 +70,7 @@ impl Nodes {
         self.directory(parent).ok().map(|_| (parent, name))
     }
 
-    fn place(&mut self, parent: Ino, name: &str, kind: Kind) -> Ino {
+    pub(super) fn place(&mut self, parent: Ino, name: &str, kind: Kind) -> Ino {
         // Its twin under `/in` has paid. A rename returns the old name's bytes.
         let ino = self.insert(kind, name.len() as u64);
         self.attach(parent, name, ino);
@@ -136,6 +143,9 @@ impl Nodes {
                 open.push((path.len(), self.entries(ino)));
                 continue;
             };
+            if self.withheld_len(ino).is_some() {
+                continue;
+            }
             let is_as_sent =
                 matches!(content, Content::Placed(_)) && self.placed.get(&path) == Some(&ino);
             if returns.iter().any(|root| is_within(&path, root)) {

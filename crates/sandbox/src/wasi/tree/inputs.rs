@@ -4,7 +4,7 @@ use super::node::{Content, Directory, Ino};
 use super::{IN, NODE_BYTES, Nodes};
 use crate::contents::Contents;
 use crate::shared_bytes::SharedBytes;
-use pocketmesh_types::{TaskFolder, tree::Tree};
+use pocketmesh_types::{TaskFolder, tree::Tree, working_folder::HIDDEN_NAMES};
 use std::sync::Arc;
 
 /// The files under `/in`. Their contents are shared, not copied.
@@ -86,11 +86,12 @@ impl Inputs {
         }
     }
 
-    /// Whether the task's input has the name of this file, or of a directory that contains it.
+    /// Whether the task's input has the name of this file, or of a directory that contains it. The
+    /// lists of hidden entries are only for the sandbox.
     fn hides(&self, path: &str) -> bool {
-        self.named
-            .as_ref()
-            .is_some_and(|(name, _)| path.split('/').next() == Some(name))
+        let top = path.split('/').next().unwrap_or_default();
+        self.named.as_ref().is_some_and(|(name, _)| top == name)
+            || (self.folder.is_some() && top == HIDDEN_NAMES)
     }
 }
 

@@ -1,8 +1,8 @@
 //! What a job that runs again has in place of the old one's program, script and files.
 
 use crate::cli::Rerun;
-use crate::commands::run::{follow::snapshot, native};
-use crate::job::input_files::{InputFile, InputFiles};
+use crate::commands::run::{follow::snapshot, native, paths::Paths};
+use crate::job::input_files::{HiddenNames, InputFile, InputFiles};
 use crate::job::inputs::{InputArgs, Inputs};
 use crate::job::origins;
 use crate::job::program::Program;
@@ -11,7 +11,7 @@ use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};
 use pocketmesh_api::{Builtin, Client, Origin, RerunJob, builtin::Runtime};
-use pocketmesh_types::placeholder;
+use pocketmesh_types::placeholder::{self, Row};
 use std::path::{Path, PathBuf};
 
 /// The old job.
@@ -21,6 +21,8 @@ pub struct Earlier {
     script: Option<String>,
     /// Whether a built-in runtime runs that. Only then is it known what the script can import.
     is_built_in: bool,
+    /// Whether its tasks run in the sandbox, and have a working folder.
+    has_folder: bool,
 }
 
 impl Earlier {
@@ -32,8 +34,8 @@ impl Earlier {
         let is_built_in = Runtime::with_any_id(spec.program).is_some();
         let script = spec.args.iter().enumerate().find_map(|(at, arg)| {
             let arg = placeholder::fill(arg, |_| "");
-            let relative =
-                Some(arg.trim_start_matches("./")).filter(|place| find(&origins, place).is_some());
+            let relative = Some(arg.trim_start_matches("./"))
+                .filter(|place| Origin::find(&origins, place).is_some());
             let place = arg.strip_prefix("/in/").or(relative)?;
             (is_built_in && at == 0 || place.ends_with(".py")).then(|| place.to_owned())
         });
@@ -41,6 +43,7 @@ impl Earlier {
             origins,
             script,
             is_built_in,
+            has_folder: spec.folder.is_some(),
         })
     }
 }
@@ -50,6 +53,7 @@ pub struct Repair {
     program: Option<(PathBuf, Program)>,
     script: Option<Script>,
     inputs: Inputs,
+    hidden: HiddenNames,
 }
 
 impl Repair {
@@ -67,7 +71,21 @@ impl Repair {
             program: module.map(read).transpose()?,
             script: None,
             inputs: inputs.find(&[], u64::MAX)?,
+            hidden: HiddenNames::default(),
         })
+    }
+
+    /// Adds the paths of `--send` to the working folder.
+    pub fn send(&mut self, sent: &[PathBuf], earlier: &Earlier) -> Result<(), Error> {
+        if !sent.is_empty() && !earlier.has_folder {
+            return Err(Error::usage(
+                "only a sandboxed job with a working folder can send more: use `run`",
+            ));
+        }
+        let mut paths = Paths::sending(sent)?;
+        paths.add_task(&Row::new())?;
+        self.hidden = paths.send_with(&mut self.inputs.files)?;
+        Ok(())
     }
 
     /// Puts a script into the place of the old one, so that the job's arguments still name it.
@@ -100,14 +118,14 @@ impl Repair {
     /// Takes these, and the modules that a script imports only now.
     pub fn take_changed(&mut self, changed: &[Origin], earlier: &Earlier) -> Result<(), Error> {
         if let Some(place) = earlier.script.as_ref().filter(|place| !self.has(place))
-            && let Some(script) = find(&earlier.origins, place)
+            && let Some(script) = Origin::find(&earlier.origins, place)
             && Path::new(&script.path).is_file()
         {
             let mut modules = self.modules_of(script.path.as_ref(), earlier)?;
-            modules.retain(|module| find(&earlier.origins, &module.place).is_none());
+            modules.retain(|module| Origin::find(&earlier.origins, &module.place).is_none());
             self.add(modules)?;
         }
-        if let Some(program) = find(changed, "") {
+        if let Some(program) = Origin::find(changed, "") {
             self.program = Some(read(program.path.as_ref())?);
         }
         self.add(files_of(changed))
@@ -123,6 +141,7 @@ impl Repair {
         self,
         client: &Client,
         args: &Rerun,
+        earlier: &Earlier,
         activity: &Activity,
     ) -> Result<RerunJob, Error> {
         self.inputs.refuse_data_folders()?;
@@ -134,7 +153,12 @@ impl Repair {
         let runtime = self
             .script
             .map(|script| Builtin::Python(script.runtime).id());
-        let files = self.inputs.files.upload(client, activity).await?;
+        let mut files = self.inputs.files.upload(client, activity).await?;
+        let mut origins = origins::of(module, &self.inputs.files, &files);
+        if Origin::find(&earlier.origins, Origin::WORKING_FOLDER).is_some() {
+            origins.extend(origins::of_result(args.output.as_deref()));
+        }
+        files.extend(self.hidden.upload(client).await?);
         Ok(RerunJob {
             failed: args.failed,
             changed: args.changed,
@@ -143,7 +167,7 @@ impl Repair {
             program: module.map(|(_, id)| id).or(runtime),
             env: args.task.variables(),
             limits: args.task.limits(),
-            origins: origins::of(module, &self.inputs.files, &files),
+            origins,
             files,
             fleet_only: args.privacy.choice(),
             trusted_only: args.trusted.trusted_only.then_some(true),
@@ -184,14 +208,8 @@ fn read(path: &Path) -> Result<(PathBuf, Program), Error> {
     Ok((path.into(), Program::read(path, "the program")?))
 }
 
-fn find<'a>(origins: &'a [Origin], place: &str) -> Option<&'a Origin> {
-    origins.iter().find(|origin| origin.place == place)
-}
-
 fn files_of(origins: &[Origin]) -> impl Iterator<Item = InputFile> {
-    let files = origins
-        .iter()
-        .filter(|origin| !matches!(&*origin.place, "" | Origin::WORKING_FOLDER));
+    let files = origins.iter().filter(|origin| origin.is_input_file());
     files.map(|origin| InputFile {
         place: origin.place.clone(),
         path: origin.path.clone().into(),

@@ -32,8 +32,8 @@ use crate::{
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{
-    Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId,
-    Policy, Price, RangeSet, TaskIndex, limits,
+    BlobId, Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output,
+    PeerId, Policy, Price, RangeSet, TaskIndex, limits,
 };
 use pocketmesh_wire::message::Verdicts;
 
@@ -93,6 +93,11 @@ impl Finals<'_> {
         }
     }
 
+    /// These files of a task, or of all that wait for them, show a miss.
+    pub fn on_missed(&mut self, files: BlobId, task: Option<TaskIndex>, why: &str) {
+        self.outputs.on_missed(files, task, why);
+    }
+
     /// The outputs of a decided task are here. Its result goes to disk with the others that the
     /// current input has decided. Only our own run can change a final result.
     fn settle(&mut self, context: &mut Context, task: TaskIndex, outcome: &Outcome) {
@@ -122,6 +127,7 @@ impl Finals<'_> {
             trusted: on_trust
                 .map(|sample| sample.worker)
                 .or(self.checkpoints.lender_of(task)),
+            miss: self.outputs.miss(task, outcome),
         };
         match ballot.delivery(outcome) {
             Some((lease, worker, claim)) if self.spec.policy.target().is_some() => {
@@ -201,6 +207,7 @@ impl Finals<'_> {
                 workers: Vec::new(),
                 input_len: 0,
                 trusted: None,
+                miss: None,
             }));
         }
     }
@@ -287,15 +294,11 @@ impl Finals<'_> {
         let tasks = self.tasks.take_decided();
         for task in &tasks {
             self.count_decided(task);
-            if !self.has_succeeded(task) {
+            if !task.has_succeeded(self.spec) {
                 self.checkpoints.keep_for_rerun(task.task);
             }
         }
         tasks
-    }
-
-    fn has_succeeded(&self, task: &FinalTask) -> bool {
-        task.outcome.is_some_and(|it| self.spec.is_success(it.exit))
     }
 
     /// Decided tasks are on disk.
@@ -351,7 +354,7 @@ impl Finals<'_> {
                 workers.extend(held.beside.map(|(_, worker)| worker));
                 self.reliance.add(task, &workers);
             }
-            self.count(task, Some(&held.outcome));
+            self.count(task, Some(&held.outcome), held.has_missed);
             results.push((task, held));
         }
         results
@@ -368,7 +371,7 @@ impl Finals<'_> {
         }
         let workers = self.relied_on(task);
         self.reliance.add(task.task, workers);
-        self.count(task.task, task.outcome.as_ref());
+        self.count(task.task, task.outcome.as_ref(), task.miss.is_some());
     }
 
     /// The paid workers on whose word alone such a result rests.
@@ -390,12 +393,12 @@ impl Finals<'_> {
 
     /// Counts a final result. A task is counted again if its result is corrected, and a replayed
     /// journal leads to the same figures.
-    fn count(&mut self, task: TaskIndex, outcome: Option<&Outcome>) {
+    fn count(&mut self, task: TaskIndex, outcome: Option<&Outcome>, has_missed: bool) {
         match outcome {
             Some(outcome) => self.tasks.add_fuel(outcome.fuel),
             None => self.counts.unresolved += 1,
         }
-        let has_failed = outcome.is_some_and(|outcome| !self.spec.is_success(outcome.exit));
+        let has_failed = has_missed || outcome.is_some_and(|it| !self.spec.is_success(it.exit));
         self.counts.unsuccessful = self.tasks.set_failed(task, has_failed);
     }
 
@@ -513,7 +516,7 @@ impl Finals<'_> {
     /// A task was final.
     pub fn restore_final(&mut self, context: &mut Context, task: &FinalTask) {
         self.restore_owed(context, None, task);
-        if self.has_succeeded(task) {
+        if task.has_succeeded(self.spec) {
             self.checkpoints.restore(task.task, None);
         }
         self.audits.withdraw(task.task);
@@ -585,6 +588,7 @@ impl Finals<'_> {
             claim,
             outcome,
             input_len: task.input_len,
+            has_missed: task.miss.is_some(),
         };
         if self.audits.restore(worker, task.task, held) {
             self.restore_owed(context, Some((window, worker)), task);

@@ -78,5 +78,5 @@ def test_extras_that_a_device_cannot_install_fail_only_their_users(own, site, mo
     assert sorted(map(int, log.read_text().split())) == list(calls)
 
     with Executor(own, native=True, modules=["reader"]) as ex:
-        with pytest.raises(TaskFailed, match="uv cannot make the environment"):
+        with pytest.raises(TaskFailed, match="(?s)uv cannot make the env.*send_environment"):
             ex.submit(abs, 1).result()

@@ -166,8 +166,21 @@ def test_sandboxed_results_of_a_trusted_worker_are_checked_on_request(borrower, 
     assert ("were not checked" in caplog.text) != checks
 
 
+def test_a_python_without_an_environment_is_not_sent(monkeypatch, tmp_path):
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    for marks in ([], ["conda-meta", "condabin"]):
+        for name in marks:
+            (tmp_path / name).mkdir()
+        with pytest.raises(ValueError, match="environment of its own"):
+            Executor(native=True, send_environment=True)
+
+
 def test_options_that_cannot_hold_are_refused(own):
-    for options in ({"needs": {"cores": 2}}, {"unpickle_lenders": True}):
+    for options in (
+        {"needs": {"cores": 2}},
+        {"unpickle_lenders": True},
+        {"send_environment": True},
+    ):
         with pytest.raises(ValueError, match="native=True"):
             Executor(own, **options)
     with pytest.raises(ValueError, match="check_trusted"):

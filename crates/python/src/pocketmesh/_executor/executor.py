@@ -25,13 +25,14 @@ from .daemon import Daemon
 from .dispatcher import Dispatcher
 from .display import Progress, disclose, is_watched
 from .effects import Effects
+from .environment import Environment
 from .extras import requirements
 from .folders import Folders
 from .modules import Import, Needs, follow
 from .origins import Origins
 from .pickling import Uses
 from .pieces import Packer
-from .roads import SITE, Native, Road, Sandbox, task_files
+from .roads import SITE, Native, NativeInEnvironment, Road, Sandbox, task_files
 from .versions import pins_among
 from .zone import zone_file
 
@@ -69,6 +70,8 @@ class Executor(concurrent.futures.Executor):
         modules: Modules that calls need, but import only by a computed name. An entry such as
             `"scipy==1.18"` accepts the sandbox's version of that library in place of yours.
         extras: Whether native calls get the optional dependencies that you have installed.
+        send_environment: Sends the script's whole virtual or conda environment with native calls,
+            so that workers install nothing.
         limits: The `memory`, `fuel`, `output` and `wall_ms` of each task.
         verification: How the results of strangers are checked.
         answer_risk: Runs every result of another person's device at least twice, so that one cheat
@@ -99,6 +102,7 @@ class Executor(concurrent.futures.Executor):
         env: Mapping[str, str] | None = None,
         modules: Sequence[str] = (),
         extras: bool = True,
+        send_environment: bool = False,
         limits: Limits | None = None,
         verification: Verification | None = None,
         answer_risk: float | None = None,
@@ -121,24 +125,32 @@ class Executor(concurrent.futures.Executor):
             if native or "replicas" in (verification or {}):
                 raise ValueError("`answer_risk` needs audits: leave out `native` and replicas")
             check_trusted = True
-        if not native and (needs or unpickle_lenders):
-            raise ValueError("`needs` and `unpickle_lenders` need `native=True`")
+        if not native and (needs or unpickle_lenders or send_environment):
+            raise ValueError(
+                "`needs`, `send_environment` and `unpickle_lenders` need `native=True`"
+            )
         pins = pins_among(modules)
         if native and pins:
             raise ValueError(f"native calls get your own versions: leave out `{min(pins)}`")
         modules = [name for name in modules if name not in pins]
         contents = {path: _read(data) for path, data in (files or {}).items()}
         self._folders = Folders(reads, writes, contents)
+        environment = Environment(self._folders.named) if send_environment else None
+        self._software = [environment.folder] if environment else []
         self._daemon = Daemon(daemon, start_daemon)
         has_bar = is_watched() if progress is None else progress
         self._audience = audience = Audience.choose(
             self._daemon, native=native, fleet_only=fleet_only, trusted_only=trusted_only, mesh=mesh
         )
-        self._road: Road = (
-            Native(self._daemon, extras, audience, needs, unpickle_lenders)
-            if native
-            else Sandbox(self._daemon, has_bar, audience, check_trusted, pins)
-        )
+        self._road: Road
+        if environment:
+            self._road = NativeInEnvironment(
+                self._daemon, environment, audience, needs, unpickle_lenders
+            )
+        elif native:
+            self._road = Native(self._daemon, extras, audience, needs, unpickle_lenders)
+        else:
+            self._road = Sandbox(self._daemon, has_bar, audience, check_trusted, pins)
         self._effects = Effects(self._folders, env or {})
         self._dispatcher = Dispatcher(self._daemon, self._road, self._effects, Progress(has_bar))
         if audience is not Audience.FLEET and not unpickle_lenders:
@@ -329,14 +341,16 @@ class Executor(concurrent.futures.Executor):
             self._needs = needs
         self._road.check(self._needs, uses)
         self._road.classes.sent.update(uses.classes)
+        has_paths = self._folders.named or self._software
         leaving: dict[str, Iterable[str]] = {
             "data": ["all arguments and results", "your time zone"],
             "code": uses.code,
             "variables": [*uses.variables, *self._env],
             "modules": self._needs.own,
             "packages": self._needs.packages | {it.requirement for it in self._needs.optional},
+            "software": self._software,
             "files": [*self._folders.files, *self._folders.reads],
-            "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
+            "paths": {self._folders.cwd, *self._folders.named} if has_paths else (),
         }
         disclose(self._audience.value, leaving)
         return self._setup

@@ -2,6 +2,7 @@
 
 import functools
 import json
+import os
 import re
 import sys
 import sysconfig
@@ -30,10 +31,15 @@ _DEVELOPMENT_EXTRAS = re.compile(
 class Package:
     """One installed distribution."""
 
-    def __init__(self, name: str) -> None:
-        self._distribution = metadata.distribution(name)
+    def __init__(self, name: str, distribution: metadata.Distribution | None = None) -> None:
+        self._distribution = distribution or metadata.distribution(name)
         self.name: str = canonicalize_name(name)
         self._origin = json.loads(self._distribution.read_text("direct_url.json") or "{}")
+
+    @property
+    def site(self) -> Path:
+        """The folder that has its modules."""
+        return Path(str(self._distribution.locate_file("")))
 
     @functools.cached_property
     def version(self) -> str:
@@ -96,23 +102,44 @@ class Package:
 
     def holds(self, path: Path) -> bool:
         """False for an editable installation, whose files are the user's."""
-        root = Path(str(self._distribution.locate_file("")))
+        root = self.site
         is_installed = root.name.endswith("-packages") or self._distribution.read_text("RECORD")
         return bool(is_installed) and path.is_relative_to(root)
+
+
+class _Unrecorded(metadata.Distribution):
+    """A compiled module without an installer's records, as `cmake --install` leaves one."""
+
+    def __init__(self, module: str, site: Path, compiled: list[Path]) -> None:
+        self._site = site
+        self._texts = {
+            "METADATA": f"Name: {module}\nVersion: 0",
+            "RECORD": "\n".join(f'"{path.relative_to(site)}"' for path in compiled),
+            "direct_url.json": json.dumps({"url": site.as_uri()}),
+        }
+
+    def read_text(self, filename: str) -> str | None:
+        return self._texts.get(filename)
+
+    def locate_file(self, path: str | os.PathLike[str]) -> Path:
+        return self._site / path
 
 
 def contains(module: str, path: Path) -> bool:
     """Whether the top-level module at this path is part of Python or of an installed package."""
     if module in sys.stdlib_module_names:
         return path.resolve().is_relative_to(Path(sysconfig.get_path("stdlib")).resolve())
-    return any(_package(name).holds(path) for name in _providers().get(module, ()))
+    packages = list(map(_package, _providers().get(module, ()))) or _unrecorded(module)
+    return any(package.holds(path) for package in packages)
 
 
 def packages_for(module: str, leaves: Collection[str] = ()) -> list[Package]:
     """The packages that provide a top-level module, and what they depend on, except `leaves` do."""
-    if module not in _providers():
-        raise CannotTravel(f"the module `{module}` is not installed here: install it with pip")
-    return with_dependencies(_providers()[module], leaves)
+    if module in _providers():
+        return with_dependencies(_providers()[module], leaves)
+    if packages := _unrecorded(module):
+        return packages
+    raise CannotTravel(f"the module `{module}` is not installed here: install it with pip")
 
 
 def optional_for(module: str) -> list[Package]:
@@ -184,10 +211,21 @@ def _package(name: str) -> Package:
     return _read_package(name, _last_change())
 
 
+def _unrecorded(module: str) -> list[Package]:
+    for site in _sites():
+        if compiled := [*site.glob(f"{module}.*so"), *(site / module).rglob("*.so")]:
+            return [Package(module, _Unrecorded(module, site, compiled))]
+    return []
+
+
+def _sites() -> list[Path]:
+    folders = (Path(entry).absolute() for entry in sys.path if entry.endswith("-packages"))
+    return list(filter(Path.is_dir, folders))
+
+
 def _last_change() -> float:
     """A notebook may install a package between two cells."""
-    folders = [Path(entry) for entry in sys.path if entry.endswith("-packages")]
-    return max((folder.stat().st_mtime for folder in folders if folder.is_dir()), default=0)
+    return max((site.stat().st_mtime for site in _sites()), default=0)
 
 
 @functools.lru_cache(maxsize=1)

@@ -5,11 +5,20 @@ import hashlib
 import math
 import os
 import pickle
+import re
 import time
 from collections.abc import Callable
 
 from .. import types
-from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
+from .._errors import (
+    ApiError,
+    BadResult,
+    CannotTravel,
+    Error,
+    RemoteError,
+    RemoteTraceback,
+    TaskFailed,
+)
 from .._task.main import NONCE_BYTES
 from ..types import JobDetail, JobSummary
 from . import extras, forms, plain
@@ -18,6 +27,7 @@ from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
 from .display import echo, printable, say, say_checks, say_findings, say_gain
 from .effects import Effects, Report
+from .environment import with_hint
 from .roads import SITE, Road
 from .runs import TOO_EXPENSIVE, Run, Runs
 
@@ -30,6 +40,8 @@ _ENDINGS = {
     "OutputLimit": 'its result is too large: raise the limit with `limits={"output": BYTES}`',
     "Trap": "Python crashed",
 }
+# How a device ends a task with a sent environment: crates/native/src/mount.
+_MISS = re.compile(r'^pocketmesh on \S+: the task ((?:looked for|listed|wrote) ".*"), ', re.M)
 
 
 class Job:
@@ -218,12 +230,15 @@ class Job:
     def _output(self, task: int) -> tuple[bytes, bool]:
         """Also returns whether to read it as a lender's. Only the daemon knows who has sent it."""
         job = self._client.job(self.id)
-        if not self._road.guards_against_lenders:
+        if not (self._road.guards_against_lenders or self._road.fails_after_answers):
             return job.output(task), False
         path = f"/v1/jobs/{self.id}/tasks/{task}"
         about = self._client.get(path)
-        data = job.output(task)
-        is_own = about["outcome"] is not None and about.get("trusted") is None
+        has_failed = about["outcome"] is None or about["outcome"]["exit"] != {"Code": 0}
+        data = b"" if has_failed else job.output(task)
+        if not self._road.guards_against_lenders:
+            return data, False
+        is_own = not has_failed and about.get("trusted") is None
         # Should the result be replaced meanwhile, the data may be that of another sender.
         return data, not (is_own and self._client.get(path) == about)
 
@@ -238,7 +253,7 @@ class Job:
         self._road.can_install_extras = False
         return True
 
-    def _failure(self, task: int) -> TaskFailed | None:
+    def _failure(self, task: int) -> Error | None:
         """Says why a task has no answer, unless it claims to have one."""
         outcome = self._client.get(f"/v1/jobs/{self.id}/tasks/{task}")["outcome"]
         if outcome is None:
@@ -250,6 +265,12 @@ class Job:
         else:
             return None
         said = printable(self._stream(self.id, task, "stderr")[-2000:].decode(errors="replace"))
+        if miss := _MISS.search(said):
+            return CannotTravel(
+                f"a call {miss[1]}, which stays on this device: name it in `reads=[…]` or "
+                "`writes=`, and give programs and compiled code a relative path"
+            )
+        said = with_hint(said.rstrip())
         return TaskFailed(f"task {task} of job {self.id[:8]} failed: {why}\n{said}".strip())
 
     def _explain(self, summary: JobSummary) -> None:
@@ -262,7 +283,7 @@ class Job:
             self.batch.fail(error)
         elif reason and reason not in self._reasons:
             self._reasons.add(reason)
-            say(f"{summary['message']}. See `pocketmesh job explain {self.id[:8]}`")
+            say(with_hint(f"{summary['message']}. See `pocketmesh job explain {self.id[:8]}`"))
 
     def _end(self) -> None:
         if self.id:

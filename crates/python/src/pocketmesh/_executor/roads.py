@@ -18,6 +18,7 @@ from .audience import Audience
 from .calls import Slots
 from .compiler import compile_runtime
 from .daemon import Daemon
+from .environment import SEND_HINT, Environment
 from .modules import Needs, top
 from .pickling import NativePickler, SourcePickler, Uses
 from .versions import Versions
@@ -27,6 +28,8 @@ SITE = "_pocketmesh"
 """The folder, among a job's files, from which its tasks import."""
 
 NATIVE_HINT = "`Executor(native=True)` runs it on your own devices"
+
+_RESIDENT = "from pocketmesh._task import main; main.resident()"
 
 # The largest runtime has these for its other packages. They are pure Python, so the user's own
 # copies travel, and code that needs no more than them keeps a small runtime.
@@ -60,6 +63,8 @@ class Road(abc.ABC):
     """Until a device fails to. New jobs then lack the optional dependencies."""
     guards_against_lenders = False
     """Whether `decode` must know who has sent a result."""
+    fails_after_answers = False
+    """Whether a device may fail a task that has answered, because it has missed a file."""
 
     def __init__(self, daemon: Daemon, audience: Audience) -> None:
         self._daemon = daemon
@@ -235,7 +240,7 @@ class Native(Road):
             else:
                 raise CannotTravel(
                     f"the package `{package.name}` has compiled code, and came from a file or URL "
-                    "that workers do not know: install it from an index"
+                    f"that workers do not know: install it from an index, or {SEND_HINT}"
                 )
         return needs
 
@@ -249,7 +254,7 @@ class Native(Road):
         encoding = {} if self.guards_against_lenders else {PICKLES_VARIABLE: "1"}
         return {
             "native": {"python": python, "resident": True, **self._device_needs},
-            "args": ["python", "-P", "-c", "from pocketmesh._task import main; main.resident()"],
+            "args": ["python", "-P", "-c", _RESIDENT],
             "env": {"PYTHONPATH": SITE, **threads, **zone, **packages, **encoding},
         }
 
@@ -274,3 +279,44 @@ class Native(Road):
     def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
         uses.imports.add(modules.Import("cloudpickle"))
         return NativePickler(file, uses)
+
+
+class NativeInEnvironment(Native):
+    """Workers install nothing: they get the script's own environment."""
+
+    fails_after_answers = True
+
+    def __init__(
+        self,
+        daemon: Daemon,
+        environment: Environment,
+        audience: Audience,
+        device_needs: NativeNeeds | None,
+        unpickle_lenders: bool,
+    ) -> None:
+        super().__init__(daemon, False, audience, device_needs, unpickle_lenders)
+        self._environment = environment
+
+    def needs_of(self, module: str) -> Needs:
+        needs = Needs()
+        if top(module) in sys.stdlib_module_names:
+            return needs
+        for package in installed.packages_for(top(module)):
+            if self._environment.holds(package.site):
+                continue
+            if not package.is_pure:
+                raise CannotTravel(
+                    f"the package `{package.name}` has compiled code, and lies outside of your "
+                    f"environment, in `{package.site}`: install it in the environment"
+                )
+            needs |= Needs(package.files, packages={package.requirement})
+        return needs
+
+    def prepare(self, needs: Needs) -> dict[str, Any]:
+        fields = super().prepare(needs)
+        del fields["native"]["python"]
+        return {
+            "native": fields["native"] | self._environment.native(),
+            "args": self._environment.command(_RESIDENT),
+            "env": self._environment.variables() | fields["env"],
+        }

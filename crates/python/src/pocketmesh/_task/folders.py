@@ -13,6 +13,7 @@ from types import ModuleType
 from typing import Any, NamedTuple
 
 from . import misses
+from .environment import is_absent
 from .paths import PATHS_MAX, Watch, is_above
 from .site import (
     CONTENTS,
@@ -92,7 +93,7 @@ class Workspace:
             self._unpack(self._layout)
             _restore_origins(load_from_site(ORIGINS), self._named, self._root)
         above = {parent for path in self._named for parent in parents(path)}
-        self._absent_parents = {parent for parent in above if not os.path.exists(parent)}
+        self._absent_parents = {it for it in above if is_absent(it) or not os.path.exists(it)}
         self._known = self._scan()
         self._watch = Watch(self._redirect)
         self._watch.install()

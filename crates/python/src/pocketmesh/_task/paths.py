@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Any
 
 from . import misses
+from .environment import is_absent
 from .site import SITE
 from .state import Withheld
 
@@ -26,6 +27,8 @@ _WITH_TWO_PATHS = ("rename", "replace")
 _SEARCHERS = ("linecache", "importlib.metadata", "tempfile")
 # These look at a path for their caller.
 _HELPERS = ("genericpath", "posixpath")
+# Nothing can be found or made here.
+_NOWHERE = f"{SITE}/-/-"
 
 
 class Watch:
@@ -105,19 +108,20 @@ class _Wrapper:
 
         names = list(map(os.fsdecode, given))
         places = list(map(self._watch.redirect, names))
+        asked = [_NOWHERE if is_absent(place) else place for place in places]
         rest = args[len(given) :]
         mode = rest[0] if rest else options.get("mode", "r")
         caller = _caller()
         is_search = _is_search(caller, self.__name__, names[0])
         try:
-            result = self.__wrapped__(*(given if places == names else places), *rest, **options)
+            result = self.__wrapped__(*(given if asked == names else asked), *rest, **options)
         except OSError as error:
             if self._watch.is_importing and self.__module__ == "io" and set(mode) & set("wa"):
                 # The script has opened this file already, and calls may never use it.
                 return Withheld(f"a call used `{names[0]}`: name its folder in `writes=`")
             if isinstance(error, FileNotFoundError) and not is_search:
                 _note_missed(places[0])
-            if error.filename == places[0]:
+            if error.filename == asked[0]:
                 error.filename = names[0]
             raise
         if not is_search:

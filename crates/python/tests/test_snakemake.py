@@ -228,6 +228,27 @@ def test_threads_memory_logs_and_benchmarks(project):
     assert {it["state"] for it in project.jobs()} == {"complete", "partial", "stopped"}
 
 
+def test_with_cores_a_job_gets_the_threads_of_a_local_run(project):
+    snakefile = """
+        rule all:
+            input: "narrow", "wide", "inline"
+        rule narrow:
+            output: "narrow"
+            threads: 2
+            shell: "(WHERE; echo {threads}) > {output}"
+        use rule narrow as wide with:
+            output: "wide"
+            threads: 64
+        rule inline:
+            output: "inline"
+            threads: 64
+            run: Path(output[0]).write_text(str(threads))
+        """
+    said = project.write({"Snakefile": snakefile}).run("--cores", "50")
+    assert list(map(project.read, ["narrow", "wide", "inline"])) == ["1\n2\n", "0\n50\n", "50"]
+    assert "no device has 50 cores: use --cores 2" in said
+
+
 def test_a_retry_goes_to_another_device_and_a_failure_leaves_only_its_log(project):
     snakefile = """
         rule flaky:

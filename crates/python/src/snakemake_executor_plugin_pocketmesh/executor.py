@@ -62,15 +62,16 @@ class Executor(local.Executor):  # type: ignore[misc]
         self._failed_on: dict[Any, set[str]] = {}
         settings = self.workflow.resource_settings
         self._own_cores = _Cores(settings.local_cores or os.cpu_count() or 1)
-        # A local run lowers `threads:` to its cores in the same way.
-        if most := self._mesh.most_cores():
+        self._most_cores = most = self._mesh.most_cores()
+        # A local run lowers `threads:` to `--cores`. Without that, the largest device stands in.
+        if most and settings.cores is None:
             settings.max_threads = min(most, settings.max_threads or most)
         processes.install()
 
     @property
     def cores(self) -> int:
         """For the Snakemake process that runs a `run:` or `shadow:` rule."""
-        return self._own_cores.count
+        return self.workflow.resource_settings.cores or self._own_cores.count
 
     def run_jobs(self, jobs: list[Any]) -> None:
         self._products.refresh()
@@ -110,6 +111,8 @@ class Executor(local.Executor):  # type: ignore[misc]
                 placement.is_here = True
             elif reason := rules.reason_to_stay(job):
                 self._stay(placement, reason)
+            elif 0 < (most := self._most_cores) < job.threads:
+                self._stay(placement, f"no device has {job.threads} cores: use --cores {most}")
             super().cached_or_run(job, run, *args)
 
     def cancel(self) -> None:

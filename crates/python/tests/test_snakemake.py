@@ -388,6 +388,24 @@ def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
     assert project.read("named") == "outside" and project.read("secret") == "word\n"
 
 
+@pytest.mark.parametrize(("directive", "where"), [("", 0), ("envvars: 'MODE'", 1)])
+def test_a_program_reads_a_variable_that_the_snakefile_sets(project, directive, where):
+    snakefile = f"""
+        sys.path.append("site-packages")
+        import library
+        sys.path.pop()
+        os.environ["MODE"] = "exact"
+        {directive}
+        rule one:
+            output: "one"
+            shell: "(WHERE; printenv MODE || echo default) > one"
+        """
+    library = {"site-packages/library.py": "import os; os.environ['ALLOCATOR'] = 'small'"}
+    said = project.write({"Snakefile": snakefile} | library).run()
+    assert project.read("one") == f"{where}\nexact\n"
+    assert ("the Snakefile sets $MODE" in said) == (not where)
+
+
 def test_a_job_stays_here_if_no_device_has_its_locale(project):
     project.write({"Snakefile": 'rule one:\n  output: "one"\n  shell: "WHERE > one"'})
     said = run("env", "LC_ALL=xx_YY.UTF-8", *project.command()).stderr

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from snakemake_interface_executor_plugins.settings import CommonSettings, ExecutorSettingsBase
 
+from . import variables
 from .executor import Executor
 
 __all__ = ["Executor", "ExecutorSettings", "common_settings"]
@@ -34,3 +35,7 @@ class ExecutorSettings(ExecutorSettingsBase):  # type: ignore[misc]
             "metavar": "PATH",
         },
     )
+
+    def __post_init__(self) -> None:
+        # Only this runs between the choice of the executor and the reading of the Snakefile.
+        variables.watch()

@@ -21,6 +21,7 @@ from snakemake_interface_executor_plugins.settings import DeploymentMethod
 
 from .software import absolute, active_environment, environment_of, is_system, parts_of
 from .task import MustStay, Task
+from .variables import set_by_workflow
 
 # These decide results, such as the order of `sort`, and hold no secrets.
 PASSED = re.compile(r"LANG|LANGUAGE|LC_\w+|TZ|USER|\w+_(NUM|MAXIMUM)_THREADS")
@@ -102,6 +103,7 @@ def task_of(
     variables = {it: environ[it] for it in environ if PASSED.fullmatch(it)} | declared
     values = {*_strings(job.params), *declared.values()} - {*job.input, *job.output, *job.log}
     _check_text("\n".join([command, *values]), environ.keys() - variables.keys())
+    _check_set_variables(variables)
     search_path = os.pathsep.join(([f"{conda}/bin"] if conda else []) + os.get_exec_path(environ))
 
     software: list[Path] = []
@@ -150,6 +152,13 @@ def _check_text(text: str, private_variables: set[str]) -> None:
     for name in re.findall(r"\$\{?(\w+)", text):
         if name in private_variables and not OWN.fullmatch(name):
             raise MustStay(f"it reads ${name}: to send that, use --envvars {name}")
+
+
+def _check_set_variables(sent: Mapping[str, str]) -> None:
+    """A Snakefile sets a variable for its commands. But it may be a secret, as from `.env`."""
+    for name in sorted(set_by_workflow() - sent.keys()):
+        if not OWN.fullmatch(name):
+            raise MustStay(f"the Snakefile sets ${name}: to send that, list it under `envvars:`")
 
 
 def _declared_files(job: Any) -> Iterator[str]:

@@ -412,6 +412,17 @@ def test_a_job_stays_here_if_no_device_has_its_locale(project):
     assert "your locale is missing" in said and project.read("one") == "0\n"
 
 
+def test_a_source_file_among_the_parameters_travels(project):
+    snakefile = """
+        rule one:
+            output: "one"
+            params: workflow.source_path("template")
+            shell: "(WHERE; cat {params}) > one"
+        """
+    project.write({"Snakefile": snakefile, "template": "text"}).run()
+    assert project.read("one") == "1\ntext"
+
+
 def test_a_hidden_file_leaves_only_if_it_is_named(project):
     snakefile = """
         rule all:

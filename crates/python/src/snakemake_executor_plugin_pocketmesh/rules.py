@@ -163,6 +163,9 @@ def _check_set_variables(sent: Mapping[str, str]) -> None:
 
 def _declared_files(job: Any) -> Iterator[str]:
     yield from map(str, job.input)
+    # `workflow.source_path` gives a copy in this folder.
+    copies = absolute(job.dag.workflow.sourcecache.runtime_cache_path)
+    yield from (it for it in _strings(job.params) if it.startswith(f"{copies}/"))
     yield from (str(it) for it in job.output if is_flagged(it, "update") and os.path.exists(it))
     if script := _script_of(job):
         folder = os.path.dirname(script)

@@ -466,6 +466,18 @@ def test_the_working_folder_is_sent_once_its_owner_has_agreed(project):
     assert project.read("paths.idx") == "new\n"
 
 
+def test_jobs_that_append_to_one_undeclared_file_lose_no_line(project):
+    snakefile = """
+        rule all:
+            input: expand("{n}.out", n=range(3))
+        rule note:
+            output: "{n}.out"
+            shell: "echo {wildcards.n} | tee {output} >> notes; sleep 1"
+        """
+    project.write({"Snakefile": snakefile}).run("--pocketmesh-send", ".")
+    assert sorted(project.read("notes").split()) == ["0", "1", "2"]
+
+
 def test_a_missing_daemon_and_unsuitable_options_are_refused_at_once(project):
     project.write({"Snakefile": 'rule one:\n  output: "one"\n  shell: "touch one"'})
     assert "leave out --shared-fs-usage" in project.run("--shared-fs-usage", "none", code=1)

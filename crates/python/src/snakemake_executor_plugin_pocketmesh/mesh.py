@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
@@ -56,6 +56,8 @@ class Mesh:
         self._jobs: dict[str, Any] = {}
         # Each is a process with open files.
         self._commands = threading.Semaphore(8)
+        # Two tasks may have made the same undeclared file. The second must find its path taken.
+        self._placing = threading.Lock()
 
     def most_cores(self) -> int:
         """Those of the largest device. 0 if none says so at the moment."""
@@ -108,9 +110,11 @@ class Mesh:
             self._fetch_logs(task, job)
             _print(logs)
             raise WorkflowError(f"{_end_of(last) or summary['message']}: {_hint(job)}")
-        task.check_files(list(self._client.job(job).files()))
-        _print(logs)
-        with self._commands:
+        lists = list(self._client.job(job).files())
+        has_new_files = any(file.get("is_added") for it in lists for file in it["files"])
+        with self._placing if has_new_files else nullcontext(), self._commands:
+            task.check_files(lists)
+            _print(logs)
             ran = self._cli("--json", "job", "get", job)
         if ran.returncode:
             raise WorkflowError(f"pocketmesh: {_error_of(ran)}")

@@ -26,7 +26,7 @@ const OPTIONAL_SPEED_UPS: [&str; 5] = [
 /// Packages find their version and their plug-ins in these. Others contain paths of this device.
 const SENT_RECORDS: [&str; 2] = ["METADATA", "entry_points.txt"];
 /// No task can use files with these extensions.
-const UNUSED: [&str; 4] = ["pyc", "pyi", "pth", "so"];
+const UNUSED: [&str; 2] = ["pyc", "so"];
 
 /// What goes along for some imports.
 #[derive(Default)]
@@ -210,6 +210,7 @@ impl Package {
     }
 }
 
+/// The executor has the same rules, and crates/python/tests/test_installed.py compares the two.
 fn is_needed(place: &str) -> bool {
     if let Some((_, name)) = place.split_once(".dist-info/") {
         return SENT_RECORDS.contains(&name);

@@ -70,11 +70,9 @@ class Package:
         """What a task needs to import it."""
         files = {}
         for path in self._distribution.files or ():
-            is_record = path.parts[0].endswith(".dist-info") and path.name not in _SENT_RECORDS
-            is_unused = path.suffix in (".pyc", ".pyi", ".pth", ".so") or "tests" in path.parts
-            if not (is_record or is_unused or ".." in path.parts or path.is_absolute()):
-                if Path(path.locate()).is_file():
-                    files[str(path)] = path.read_binary()
+            is_inside = not (".." in path.parts or path.is_absolute())
+            if is_inside and _is_needed(str(path)) and Path(path.locate()).is_file():
+                files[str(path)] = path.read_binary()
         if not any(path.endswith(".py") for path in files):
             raise CannotTravel(f"the package `{self.name}` lists no files: install it with pip")
         return files
@@ -170,6 +168,14 @@ def modules_of(requirements: Collection[str]) -> list[str]:
         for module, names in _providers().items()
         if any(_package(name).requirement in requirements for name in names)
     )
+
+
+def _is_needed(place: str) -> bool:
+    """As for scripts, in bin/pocketmesh/src/job/script/installed.rs. A test compares the two."""
+    _, is_record, name = place.partition(".dist-info/")
+    if is_record:
+        return name in _SENT_RECORDS
+    return not place.endswith((".pyc", ".so")) and "tests" not in place.split("/")
 
 
 def _is_installable(package: Package) -> bool:

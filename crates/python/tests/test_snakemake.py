@@ -412,6 +412,28 @@ def test_a_job_stays_here_if_no_device_has_its_locale(project):
     assert "your locale is missing" in said and project.read("one") == "0\n"
 
 
+def test_a_script_has_the_path_of_a_local_run(project):
+    files = {
+        "Snakefile": """
+            rule:
+                output: "python"
+                script: "scripts/own.py"
+            rule:
+                output: "bash"
+                script: "scripts/own.sh"
+            """,
+        "scripts/own.py": """
+            import os
+            folders = map(os.path.dirname, [__real_file__, sys.argv[0]])
+            print(*folders, file=open("python", "w"))
+            """,
+        "scripts/own.sh": 'dirname "$0" > bash',
+    }
+    assert not staying(project.write(files).run("python", "bash", "--pocketmesh-send", "."))
+    folders = (project.read("python") + project.read("bash")).split()
+    assert folders == [f"{project.work}/.snakemake/scripts"] * 3
+
+
 def test_a_source_file_among_the_parameters_travels(project):
     snakefile = """
         rule one:

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -112,11 +111,11 @@ def task_of(
     files = list(_declared_files(job))
     identity = _identity(job, files, [variables, search_path, granted])
     if not job.is_shell:
-        # Snakemake writes the scripts of all jobs to one folder, which Python would list.
         for script in Path(".snakemake/scripts").glob("*"):
             if str(script) in command:
                 software += _imported_by(script, workflow.sourcecache)
-                command = command.replace(str(script), str(shutil.copy(script, scratch)))
+                files.append(str(script))
+                command = command.replace(str(script), str(_to_start(script, scratch)))
     for path in filter(environment_of, granted):
         software += parts_of(path)
     files += (it for it in granted if not environment_of(it))
@@ -179,6 +178,17 @@ def _script_of(job: Any) -> str | None:
         return None
     script = os.path.join(str(job.rule.basedir), job.format_wildcards(str(job.rule.script)))
     return script if os.path.isfile(script) else None
+
+
+def _to_start(script: Path, scratch: Path) -> Path:
+    """Python would list the folder with the scripts of all jobs. So it starts a copy elsewhere."""
+    before, found, after = script.read_bytes().partition(b"__real_file__ = __file__;")
+    if not found:
+        return script
+    own_path = f"__real_file__ = sys.argv[0] = {str(script.absolute())!a};".encode()
+    copy = scratch / script.name
+    copy.write_bytes(before + own_path + after)
+    return copy
 
 
 def _imported_by(script: Path, cache: Any) -> Iterator[Path]:

@@ -378,7 +378,8 @@ impl Workplace {
     /// Whether it waits with files of another job, which could keep this task's out of the cache.
     pub fn is_in_the_way_of(&self, task: &Task) -> bool {
         let has_files = self.mount.is_some() && !self.setup.native.resident;
-        has_files && self.requester() == task.setup.requester && self.job != task.job
+        let is_other = self.job != task.job || self.setup != task.setup;
+        has_files && is_other && self.requester() == task.setup.requester
     }
 
     /// Whether it can run another task. Drops a cell that cannot.

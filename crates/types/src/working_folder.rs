@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 pub const INPUT_PATHS: &str = ".input-paths.json";
 /// The folder under `/in` whose files list the [`HiddenEntry`]s of the sent folders.
 pub const HIDDEN_NAMES: &str = ".hidden-names";
+/// The file of an outcome that has a line for each empty folder in a returned path.
+pub const EMPTY_FOLDERS: &str = ".pocketmesh-folders";
 /// The longest row whose cells a task gets, in bytes of JSON.
 pub const ROW_BYTES_MAX: u64 = 1 << 20;
 

@@ -67,6 +67,15 @@ fn only_named_paths_are_written_here() {
 }
 
 #[test]
+fn empty_folders_return_only_in_named_paths() {
+    let (place, _daemon) = place();
+    let code = "for it in 'a', 'b/c/d', 'other': os.makedirs(it)";
+    run(&place, "--return a --return b", code).succeeds();
+    assert!(place.path("a").is_dir() && place.path("b/c/d").is_dir());
+    assert!(!place.path("other").exists());
+}
+
+#[test]
 fn a_miss_fails_its_task_and_names_the_flag() {
     let (place, _daemon) = place();
     for path in ["config", "data/a", "data/b", "log", "src/table"] {

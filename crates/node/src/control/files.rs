@@ -25,9 +25,10 @@ use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{
     JobId, JobSpec, Lookups, Native, Output, TaskIndex,
-    folder::{ADDED, Entry},
+    folder::{ADDED, Entry, is_path},
     limits::FOLDER_LIST_BYTES_MAX,
     placeholder::Row,
+    working_folder::EMPTY_FOLDERS,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -222,11 +223,21 @@ fn lines_of(
         match entry {
             Entry::File(file) if path == Changes::FILE => {
                 if returns.may_change(result) {
-                    changes = read_changes(store, file.content)?;
+                    changes = serde_json::from_slice(&read_list(store, file.content)?)?;
+                }
+            }
+            Entry::File(file) if path == EMPTY_FOLDERS => {
+                let text = read_list(store, file.content)?;
+                for path in String::from_utf8_lossy(&text)
+                    .lines()
+                    .filter(|it| is_path(it))
+                {
+                    lines.with_room(path.len()).folders.push(path.into());
                 }
             }
             Entry::File(file) if path == Lookups::FILE => {
-                lines.with_room(path.len()).lookups = Some(misses::read_lookups(store, file.content)?);
+                lines.with_room(path.len()).lookups =
+                    Some(misses::read_lookups(store, file.content)?);
             }
             Entry::File(file) => lines.with_room(path.len()).files.push(OutputFile {
                 is_added: is_added && added::is_data(&path, file.mode),
@@ -303,9 +314,8 @@ impl Lines {
     }
 }
 
-fn read_changes(store: &Store, text: Output) -> io::Result<Changes> {
-    let bytes = outlast(|| store.get(text.id, text.len.min(FOLDER_LIST_BYTES_MAX)))?;
-    Ok(serde_json::from_slice(&bytes)?)
+fn read_list(store: &Store, text: Output) -> io::Result<Vec<u8>> {
+    outlast(|| store.get(text.id, text.len.min(FOLDER_LIST_BYTES_MAX)))
 }
 
 /// Counts the files that a job's tasks left. Returns `None` for a job with too many tasks to look

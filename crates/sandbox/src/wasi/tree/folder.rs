@@ -8,7 +8,7 @@ use super::node::{Content, Ino, Kind};
 use super::{IN, Nodes, OUT, ROOT, TMP};
 use crate::shared_bytes::SharedBytes;
 use crate::task::CollectedFile;
-use pocketmesh_types::working_folder::{HIDDEN_NAMES, INPUT_PATHS};
+use pocketmesh_types::working_folder::{EMPTY_FOLDERS, HIDDEN_NAMES, INPUT_PATHS};
 use pocketmesh_types::{TaskFolder, folder::is_within, limits};
 
 /// Why the files of a task cannot stand for those of a local run.
@@ -99,9 +99,12 @@ impl Nodes {
         returns: &[String],
         bytes_max: u64,
     ) -> Option<(Vec<CollectedFile>, Option<Flaw>)> {
-        let mut outputs = self.changed_files(returns)?;
+        let (empty, mut outputs): (Vec<_>, Vec<_>) = (self.changed_entries(returns)?.into_iter())
+            .filter(|(path, _)| !is_within(path, EMPTY_FOLDERS))
+            .partition(|(_, ino)| self.directory(*ino).is_ok());
+        let empty = String::from_iter(empty.iter().flat_map(|(path, _)| [path, "\n"]));
         let lens = outputs.iter().map(|(_, ino)| self.node(*ino).kind.len());
-        if lens.sum::<u64>() > bytes_max {
+        if lens.sum::<u64>() + empty.len() as u64 > bytes_max {
             return None;
         }
         let is_gone = |path: &&String| self.find(ROOT, path).is_err();
@@ -122,12 +125,19 @@ impl Nodes {
                 None => files.push(CollectedFile { path, bytes }),
             }
         }
+        if !empty.is_empty() {
+            files.push(CollectedFile {
+                path: EMPTY_FOLDERS.into(),
+                bytes: empty.into_bytes(),
+            });
+        }
         files.sort_unstable_by(|a, b| a.path.cmp(&b.path));
         Some((files, flaw))
     }
 
-    /// The files of the result, with their paths there. `None` if there are too many.
-    fn changed_files(&self, returns: &[String]) -> Option<Vec<(String, Ino)>> {
+    /// The files and returned empty directories of the result, with their paths there. `None` if
+    /// there are too many.
+    fn changed_entries(&self, returns: &[String]) -> Option<Vec<(String, Ino)>> {
         let mut files = Vec::new();
         let mut path = String::new();
         let mut open = vec![(0, self.entries(ROOT))];
@@ -138,19 +148,21 @@ impl Nodes {
                 continue;
             };
             path.push_str(name);
-            let Kind::File(content) = &self.node(ino).kind else {
+            if self.entries(ino).next().is_some() {
                 path.push('/');
                 open.push((path.len(), self.entries(ino)));
                 continue;
-            };
+            }
             if self.withheld_len(ino).is_some() {
                 continue;
             }
-            let is_as_sent =
-                matches!(content, Content::Placed(_)) && self.placed.get(&path) == Some(&ino);
+            let is_new_file = match &self.node(ino).kind {
+                Kind::File(Content::Placed(_)) => self.placed.get(&path) != Some(&ino),
+                kind => matches!(kind, Kind::File(_)),
+            };
             if returns.iter().any(|root| is_within(&path, root)) {
                 files.push((path.clone(), ino));
-            } else if !is_as_sent && !is_within(&path, "tmp") {
+            } else if is_new_file && !is_within(&path, "tmp") {
                 files.push((path.strip_prefix("out/").unwrap_or(&path).into(), ino));
             }
             if files.len() > limits::TREE_FILES_MAX {

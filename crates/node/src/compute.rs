@@ -50,7 +50,7 @@ use checkpoints::CheckpointBlobs;
 use deletions::Deletions;
 use large_files::Insight;
 use leased::LeasedBlobs;
-use misses::judges::{Case, Judges};
+use misses::judges::{Judges, Pending};
 use native::Saved;
 use outputs::Outputs;
 use parts::InputsRead;
@@ -241,7 +241,7 @@ impl Compute {
             }
             Prepared::Gathered(job, result) => Input::Gathered { job, result },
             Prepared::Searched(input) => input,
-            Prepared::Judged(_) => unreachable!("the event loop takes a case back itself"),
+            Prepared::Judged(_) => unreachable!("the event loop takes judged files back itself"),
             Prepared::Postponed(step, shortage) => {
                 self.preparer.postpone(step, shortage);
                 return None;
@@ -249,12 +249,12 @@ impl Compute {
         })
     }
 
-    /// Returns a case whose lookups are judged. Any other comes back as [`Prepared::Judged`].
-    pub fn judge(&mut self, case: Case, peer: &Peer) -> Option<Case> {
-        let Some(hearing) = self.judges.next(&case, peer.jobs(), &self.notes) else {
-            return Some(case);
+    /// Returns files whose lookups are judged. Any others come back as [`Prepared::Judged`].
+    pub fn judge(&mut self, pending: Pending, peer: &Peer) -> Option<Pending> {
+        let Some(comparison) = self.judges.next(&pending, peer.jobs(), &self.notes) else {
+            return Some(pending);
         };
-        self.preparer.judge(hearing, case);
+        self.preparer.judge(comparison, pending);
         None
     }
 

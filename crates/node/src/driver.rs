@@ -15,7 +15,7 @@ use crate::{
     clock::{Clock, wall},
     compute::{
         Compute,
-        misses::judges::{Arrival, Case},
+        misses::judges::{Arrival, Pending},
         native::{Saved, is_lent},
         preparer::Prepared,
         progress,
@@ -180,12 +180,12 @@ impl Driver {
                     while let Ok(saved) = sources.saved.try_recv() {
                         self.on_checkpoint(saved).await;
                     }
-                    self.on_cases(runs.into_iter().map(|run| Arrival::Ran(run).into())).await?;
+                    self.on_arrivals(runs.into_iter().map(|run| Arrival::Ran(run).into())).await?;
                 }
                 Some(saved) = sources.saved.recv() => self.on_checkpoint(saved).await,
                 Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
                 Some(ended) = sources.fetched.recv() => {
-                    self.on_cases([Arrival::Fetched(ended).into()]).await?;
+                    self.on_arrivals([Arrival::Fetched(ended).into()]).await?;
                 }
                 Some(request) = sources.requests.recv() => {
                     let effects = self.on_request(request);
@@ -603,8 +603,8 @@ impl Driver {
     }
 
     async fn on_prepared(&mut self, prepared: Prepared) -> Result<(), LoopError> {
-        if let Prepared::Judged(case) = prepared {
-            return self.on_cases([case]).await;
+        if let Prepared::Judged(pending) = prepared {
+            return self.on_arrivals([pending]).await;
         }
         if let Some(input) = self.compute.on_prepared(prepared) {
             self.tell(input).await;
@@ -613,16 +613,19 @@ impl Driver {
     }
 
     /// Passes the ends of runs and fetches on, once their lookups are judged.
-    async fn on_cases(&mut self, cases: impl IntoIterator<Item = Case>) -> Result<(), LoopError> {
+    async fn on_arrivals(
+        &mut self,
+        arrivals: impl IntoIterator<Item = Pending>,
+    ) -> Result<(), LoopError> {
         let mut finished = Vec::new();
-        for case in cases {
-            let Some(case) = self.compute.judge(case, &self.peer) else {
+        for pending in arrivals {
+            let Some(pending) = self.compute.judge(pending, &self.peer) else {
                 continue;
             };
-            for missed in case.inputs(self.peer.jobs()) {
+            for missed in pending.inputs(self.peer.jobs()) {
                 self.tell(missed).await;
             }
-            match case.arrival {
+            match pending.arrival {
                 Arrival::Fetched(ended) => self.on_fetched(ended).await,
                 Arrival::Ran(run) => finished.push(run),
             }

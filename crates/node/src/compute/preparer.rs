@@ -2,7 +2,7 @@
 //! has failed is repeated. specs/protocol/journal.md §7.
 
 use super::{
-    misses::judges::{Case, Hearing},
+    misses::judges::{Comparison, Pending},
     parts::{self, InputReader, InputsRead},
     reduce,
     results::{ResultFilter, Results},
@@ -29,7 +29,7 @@ pub enum Prepared {
     /// The result of a search among the large files.
     Searched(Input),
     /// Files of a task that a further job has judged.
-    Judged(Case),
+    Judged(Pending),
     /// A shortage has failed one of the first two.
     Postponed(Step, Shortage),
 }
@@ -98,9 +98,9 @@ impl Preparer {
         self.run(move || Prepared::Searched(search(&store)));
     }
 
-    pub fn judge(&self, hearing: Hearing, case: Case) {
+    pub fn judge(&self, comparison: Comparison, pending: Pending) {
         let store = self.store.clone();
-        self.run(move || Prepared::Judged(hearing.hold(&store, case)));
+        self.run(move || Prepared::Judged(comparison.run(&store, pending)));
     }
 
     pub fn postpone(&mut self, mut step: Step, mut shortage: Shortage) {

@@ -20,7 +20,14 @@ use pocketmesh_protocol::{
 use pocketmesh_types::{
     BlobId, Exit, JobId, JobSpec, Lookups, Output, TaskIndex, UnixTime, folder::Entry, limits,
 };
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{
+    collections::{
+        BTreeMap,
+        btree_map::Entry::{Occupied, Vacant},
+    },
+    io,
+    sync::Arc,
+};
 
 /// A worker chooses the paths in a miss, and a record has room only for so much.
 const MISS_BYTES_MAX: usize = 1024;
@@ -34,7 +41,7 @@ pub enum Arrival {
 }
 
 /// An arrival, and what each job that it concerns has found in it so far.
-pub struct Case {
+pub struct Pending {
     pub arrival: Arrival,
     misses: BTreeMap<JobId, Option<String>>,
 }
@@ -65,21 +72,21 @@ struct Judge {
 /// Whether the daemon can see the folder of a job.
 enum Sight {
     Seen {
-        folder: OwnerFolder,
+        folder: Box<OwnerFolder>,
         origin: Origin,
     },
     /// It is on another device, or hidden from the daemon. The client judges the tasks then.
     Unseen,
 }
 
-impl From<Arrival> for Case {
+impl From<Arrival> for Pending {
     fn from(arrival: Arrival) -> Self {
         let misses = BTreeMap::new();
         Self { arrival, misses }
     }
 }
 
-impl Case {
+impl Pending {
     /// The list of the files. The length of a fetched one is only a bound.
     fn list(&self) -> Option<Output> {
         match &self.arrival {
@@ -139,16 +146,16 @@ impl Case {
     }
 }
 
-/// A step that a case still needs. It blocks on the disk.
-pub struct Hearing {
+/// A step that pending files still need. It blocks on the disk.
+pub struct Comparison {
     job: JobId,
     judge: Arc<Mutex<Judge>>,
     list: Output,
     is_reduced_here: bool,
 }
 
-impl Hearing {
-    pub fn hold(self, store: &Store, mut case: Case) -> Case {
+impl Comparison {
+    pub fn run(self, store: &Store, mut pending: Pending) -> Pending {
         let judged = self.judge.lock().miss(store, self.list);
         let unjudged = |error| Some(format!("its lookups cannot be judged: {error}"));
         let mut miss = judged.unwrap_or_else(unjudged);
@@ -156,23 +163,28 @@ impl Hearing {
             text.truncate(text.floor_char_boundary(MISS_BYTES_MAX));
         }
         if self.is_reduced_here {
-            case.amend_reduction(store, miss.take());
+            pending.amend_reduction(store, miss.take());
         }
-        case.misses.insert(self.job, miss);
-        case
+        pending.misses.insert(self.job, miss);
+        pending
     }
 }
 
 impl Judges {
-    /// The next step of a case. `None` if the protocol may learn of it. A further job may begin to
+    /// The next step for pending files. `None` if the protocol may learn of them. A further job may begin to
     /// wait for the same files during a step, so ask again after each.
-    pub fn next(&mut self, case: &Case, jobs: &Jobs, notes: &NotesTable) -> Option<Hearing> {
-        let list = case.list()?;
-        let mut open = case.jobs(jobs).into_iter();
+    pub fn next(
+        &mut self,
+        pending: &Pending,
+        jobs: &Jobs,
+        notes: &NotesTable,
+    ) -> Option<Comparison> {
+        let list = pending.list()?;
+        let mut open = pending.jobs(jobs).into_iter();
         open.find_map(|(job, task)| {
-            let is_reduced_here = matches!(case.arrival, Arrival::Ran(_)) && task.is_none();
+            let is_reduced_here = matches!(pending.arrival, Arrival::Ran(_)) && task.is_none();
             let has_folder = is_reduced_here || jobs.get(&job)?.spec().folder.is_some();
-            if !has_folder || case.misses.contains_key(&job) {
+            if !has_folder || pending.misses.contains_key(&job) {
                 return None;
             }
             let key = match jobs.parent_of(&job) {
@@ -180,13 +192,13 @@ impl Judges {
                 None if is_reduced_here => (job, Role::Reduction),
                 None => (job, Role::Task),
             };
-            if !self.0.contains_key(&key) {
-                let judge = Judge::new(key, jobs, notes)?;
-                self.0.insert(key, Arc::new(Mutex::new(judge)));
-            }
-            Some(Hearing {
+            let judge = match self.0.entry(key) {
+                Occupied(known) => known.into_mut(),
+                Vacant(new) => new.insert(Arc::new(Mutex::new(Judge::new(key, jobs, notes)?))),
+            };
+            Some(Comparison {
                 job,
-                judge: Arc::clone(&self.0[&key]),
+                judge: Arc::clone(judge),
                 list,
                 is_reduced_here,
             })
@@ -253,7 +265,7 @@ impl Judge {
                 } else {
                     "--send {}"
                 };
-                Ok(rules::miss(folder, &lookups, &written).map(|miss| miss.text(flag)))
+                Ok(rules::miss(&mut **folder, &lookups, &written).map(|miss| miss.text(flag)))
             }
             // No client sees the lookups of a reduction.
             Sight::Unseen if self.role == Role::Reduction => Ok(unseen(&lookups)),
@@ -272,7 +284,7 @@ impl Judge {
         let Some(origin) = origin.filter(|origin| origin.inode.is_some()).cloned() else {
             return Ok(Sight::Unseen);
         };
-        let mut folder = OwnerFolder::new(&origins, self.program, &self.args);
+        let mut folder = Box::new(OwnerFolder::new(&origins, self.program, &self.args));
         folder.ignore_newer_than(self.submitted);
         if !self.spec.returns().is_empty() {
             let mut rows = sent::rows_of(store, &self.spec).map_err(io::Error::other)?;

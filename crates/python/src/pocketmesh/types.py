@@ -796,6 +796,19 @@ SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refute
 Secret: TypeAlias = Hash
 
 
+class Seen1(TypedDict):
+    link: str
+
+
+class Stamp(TypedDict):
+    len: int
+    modified_ns: int
+
+
+class Seen3(TypedDict):
+    stamp: Stamp
+
+
 ServerRoute: TypeAlias = (
     Literal["chat", "completions", "responses", "ollama_chat", "ollama_generate"]
     | Literal["messages"]
@@ -1594,6 +1607,7 @@ class OpenedSite(TypedDict):
 
 class Origin(TypedDict):
     blob: BlobId
+    inode: NotRequired[int | None]
     path: str
     place: str
 
@@ -1833,6 +1847,18 @@ class SeatRow(TypedDict):
     worker: PeerId
 
 
+class Content(TypedDict):
+    blob: BlobId
+    len: int
+
+
+class Seen2(TypedDict):
+    content: Content
+
+
+Seen: TypeAlias = Literal["folder"] | Seen1 | Seen2 | Seen3
+
+
 class Sent(TypedDict):
     alias: NotRequired[str | None]
     bytes: NotRequired[int]
@@ -1948,11 +1974,14 @@ class Support(TypedDict):
 
 
 class TaskFiles(TypedDict):
+    added_folders: NotRequired[list[str]]
     files: list[OutputFile]
     folders: NotRequired[list[str]]
     index: int
     links: NotRequired[list[OutputLink]]
     lookups: NotRequired[Lookups | None]
+    modes: NotRequired[dict[str, int]]
+    removed: NotRequired[dict[str, Seen]]
     returned: NotRequired[list[str]]
 
 
@@ -2811,6 +2840,7 @@ class JobSpec(TypedDict):
 class JobTask(TypedDict):
     is_unresolved: bool
     job: JobId
+    miss: NotRequired[str | None]
     outcome: Outcome | None
     spec: JobSpec
     task: int

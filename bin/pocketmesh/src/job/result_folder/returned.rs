@@ -15,6 +15,7 @@ use pocketmesh_types::{BlobId, Hash, Output, UnixTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -45,7 +46,7 @@ impl Returned {
 
     fn leave_out_older(&mut self, path: &str) {
         output::note(one_line(&format!(
-            "warning: kept {path:?}, which may have changed since its task ran: remove it and \
+            "warning: kept {path:?}, which may have changed since its task ran: move it away and \
              repeat this command, or fetch the task's file with `job get -o DIR`"
         )));
         self.left_out += 1;
@@ -85,11 +86,15 @@ fn leads_into(roots: &[String], link: &str, target: &str) -> bool {
     Folder::contains_link(link, target) && is_returned(roots, &names.join("/"))
 }
 
+/// Goes by the inode's time, because `mv` and `cp -p` bring an old file to a path.
 fn is_written_since(file: &Path, time: UnixTime) -> bool {
     let about = file.symlink_metadata().ok().filter(Metadata::is_file);
-    let written = about.and_then(|about| about.modified().ok());
+    let changed = about.map(|about| {
+        let nanos = i128::from(about.ctime()) * 1_000_000_000 + i128::from(about.ctime_nsec());
+        UNIX_EPOCH + folder::time_from_nanos(nanos)
+    });
     // A time in the future says nothing.
-    written
+    changed
         .is_some_and(|at| at > UNIX_EPOCH + Duration::from_millis(time.0) && at.elapsed().is_ok())
 }
 
@@ -175,6 +180,7 @@ impl Arrival<'_> {
         let above = roots.iter().flat_map(|root| Path::new(root).ancestors());
         self.named.extend(above.map(|path| folder.join(path)));
         let changes = self.changes.entry(index).or_default();
+        changes.began = began;
         changes.take_from(&mut list, &roots, folder)?;
         let new = list.files.iter().filter(|file| file.is_added);
         let mut new = BTreeSet::from_iter(new.map(|file| file.path.clone()));
@@ -199,6 +205,9 @@ impl Arrival<'_> {
                 Entry::Link(target) if !leads_into(&roots, &path, target) => {
                     task_files::warn_of_link(&path, target);
                     returned.left_out += 1;
+                }
+                Entry::Link(_) if is_written_since(&place, began) => {
+                    returned.leave_out_older(&path);
                 }
                 Entry::File(file) if is_written_since(&place, began) => {
                     if content_of(&place).is_ok_and(|content| content == file.content) {

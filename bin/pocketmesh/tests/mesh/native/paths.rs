@@ -224,6 +224,9 @@ fn no_removal_loses_a_later_change_or_a_file_that_has_moved() {
             assert!(!device.place.path(path).exists(), "{path}");
         }
 
+        make(&device, "echo 1 >project/d/same");
+        assert_contains(&device.fails("job get {}", &[job]), "kept \"d/same\"");
+
         // No hidden file returns unnamed, so its old name stays.
         make(&device, "rm project/d/linked");
         let flags = format!("--send {sent} --return d");
@@ -305,7 +308,7 @@ fn no_later_fetch_replaces_what_the_owner_has_changed() {
         &["echo new >{index}; [ {index} = 0 ] || [ -n \"$FIXED\" ]"],
     );
     device.fails("job watch {}", &[job.trim()]);
-    make(&device, "echo edited >0");
+    make(&device, "echo edited >old; touch -d @1000 old; mv old 0");
     for line in ["job get {}", "job rerun {} --failed --env FIXED=1"] {
         assert_contains(&device.fails(line, &[job.trim()]), "kept \"0\"");
     }

@@ -3,11 +3,11 @@
 //!
 //! A lender may name any path. Only the job says where a removal counts.
 
-use super::{Returned, content_of, is_returned};
+use super::{Returned, content_of, is_returned, is_written_since};
 use crate::outcome::Error;
 use crate::{format::terminal::one_line, output};
 use pocketmesh_api::{TaskFiles, files::Seen};
-use pocketmesh_types::{Output, folder};
+use pocketmesh_types::{Output, UnixTime, folder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata, Permissions};
 use std::io::{self, ErrorKind};
@@ -29,6 +29,7 @@ pub struct Places<'a> {
 /// What one task has done.
 #[derive(Default)]
 pub struct Changes {
+    pub began: UnixTime,
     removed: BTreeMap<PathBuf, Seen>,
     modes: BTreeMap<String, u32>,
     /// The same for paths that the job does not name, and that are free.
@@ -104,7 +105,7 @@ impl Changes {
                 Err(io::Error::other(
                     "it has moved; name its new path with `--return`",
                 ))
-            } else if !is_as_seen(&place, &about, seen) {
+            } else if is_written_since(&place, self.began) || !is_as_seen(&place, &about, seen) {
                 Err(io::Error::other("it has changed since"))
             } else if about.is_dir() {
                 fs::remove_dir(&place)

@@ -103,6 +103,24 @@ impl Written {
         self.refusal.get_or_insert(fault);
     }
 
+    /// Refuses a removal if one of the files that go with the task's cell may be the removed one.
+    pub fn refuse_moves_to(&mut self, scratch: &[Listing]) {
+        let entries = scratch.iter().flat_map(Listing::values);
+        let files = entries.filter(|entry| entry.kind.is_file() && entry.len > 0);
+        let lens = BTreeSet::from_iter(files.map(|file| file.len));
+        let moved = self.changes.removed.iter().find(|(_, seen)| match seen {
+            Seen::Content(Output { len, .. }) | Seen::Stamp { len, .. } => lens.contains(len),
+            Seen::Folder | Seen::Link(_) => false,
+        });
+        if let Some((path, _)) = moved {
+            let why = format!(
+                "the task may have moved {path:?} to its home or a temporary folder, where it \
+                 would be lost: let it use a returned path, or remove its copy"
+            );
+            self.refuse(Fault::Task(FAILED, why));
+        }
+    }
+
     /// The mode of an entry, if the task has set it. With `usual`, its umask makes folders.
     fn mode_set(&self, path: &Path, found: &files::Entry, usual: u32) -> Option<u32> {
         let mode = found.permissions();

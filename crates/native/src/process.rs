@@ -153,12 +153,16 @@ impl Process {
         Ok(())
     }
 
-    /// Its cell, if that waits for another command.
-    pub fn idle_cell(&self) -> Option<&Cell> {
+    pub fn cell(&self) -> Option<&Cell> {
         match &*self.family {
-            Family::Confined(cell) => self.exit.map(|_| cell),
+            Family::Confined(cell) => Some(cell),
             Family::Group { .. } => None,
         }
+    }
+
+    /// Its cell, if that waits for another command.
+    pub fn idle_cell(&self) -> Option<&Cell> {
+        self.exit.and(self.cell())
     }
 
     /// Starts another command in that cell.

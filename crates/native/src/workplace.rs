@@ -3,7 +3,8 @@
 use crate::{
     OPEN_FOLDER,
     checkpoints::{self, Checkpoints},
-    confinement, files,
+    confinement::{self, view},
+    files,
     folder::TaskFolder,
     log::Log,
     mount::Mount,
@@ -202,12 +203,16 @@ impl Site {
                 _ => attempt.streams.room(),
             },
         };
-        let written = match &place.mount {
+        let mut written = match &place.mount {
             Some(mount) => {
                 mount.written(&place.folder, has_succeeded.then_some(&attempt.run.flags))?
             }
             None => Written::in_folder(&place.folder, &place.setup.native)?,
         };
+        let cell = place.process.as_ref().and_then(Process::cell);
+        if let Some(cell) = cell.filter(|_| has_succeeded && !attempt.returns.is_empty()) {
+            written.refuse_moves_to(&view::contents_of(cell.scratch())?);
+        }
         let taken = outputs::take(&place.folder, written, &wanted, &*self.blobs)?;
         attempt.files = taken.files;
         match taken.whole {

@@ -441,7 +441,8 @@ pub async fn fetch(
     let returned = returned.map_err(way_back)?.unwrap_or_default();
     let files = report
         .files
-        .saturating_sub(returned.written + returned.left_out);
+        .saturating_sub(returned.written + returned.left_out)
+        .max(returned.staying);
     drop(activity);
     note_quality(context, &report, told);
     match (&dir, context.json) {
@@ -462,7 +463,7 @@ pub async fn fetch(
             "the tasks left {files}: fetch them with `{get} -o DIR`"
         ));
     }
-    let has_all = dir.is_some() || !context.json && files == 0;
+    let has_all = dir.is_some() || !context.json && files == 0 && returned.is_whole();
     if which == ResultScope::Final && has_all {
         // If this fails, the daemon only keeps the result longer than it has to.
         let _ = client.call(MARK_FETCHED, id).await;

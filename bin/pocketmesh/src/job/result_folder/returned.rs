@@ -25,6 +25,8 @@ pub struct Returned {
     pub written: u64,
     /// The links that lead to no returned path, and the files that would replace newer work.
     pub left_out: u64,
+    /// The files that no path of the job names, and that stay with it.
+    pub staying: u64,
     pub removed: u64,
     /// Those that a task has removed, and that stay.
     kept: u64,
@@ -200,7 +202,10 @@ impl Arrival<'_> {
                         returned.leave_out_added(&path);
                     }
                 }
-                Entry::File(file) if !is_returned(&roots, &path) => changes.stay(file),
+                Entry::File(file) if !is_returned(&roots, &path) => {
+                    returned.staying += 1;
+                    changes.is_incomplete |= file.content.len > 0;
+                }
                 _ if !is_returned(&roots, &path) => {}
                 Entry::Link(target) if !leads_into(&roots, &path, target) => {
                     task_files::warn_of_link(&path, target);

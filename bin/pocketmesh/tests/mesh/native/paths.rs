@@ -230,10 +230,19 @@ fn no_removal_loses_a_later_change_or_a_file_that_has_moved() {
         // No hidden file returns unnamed, so its old name stays.
         make(&device, "rm project/d/linked");
         let flags = format!("--send {sent} --return d");
-        let ended = run_in_project(&device, &flags, "mv d/edited .moved");
-        assert_ne!(ended.code, 0);
-        assert_contains(&ended.stderr, "name its new path with `--return`");
-        assert_eq!(read(&device, "project/d/edited"), "2\n");
+        for (script, said) in [
+            ("mv d/edited .moved", "name that with `--return`"),
+            (
+                "gzip <d/edited >.moved; rm d/edited",
+                "name that with `--return`",
+            ),
+            ("mv d/edited ~", "may have moved \"d/edited\""),
+        ] {
+            let ended = run_in_project(&device, &flags, script);
+            assert_ne!(ended.code, 0);
+            assert_contains(&ended.stderr, said);
+            assert_eq!(read(&device, "project/d/edited"), "2\n");
+        }
     }
 }
 

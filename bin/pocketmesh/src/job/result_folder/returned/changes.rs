@@ -36,9 +36,7 @@ pub struct Changes {
     new_modes: BTreeMap<String, u32>,
     /// The files and empty folders that it has added outside of its returned paths.
     added: BTreeSet<String>,
-    /// How it would have seen those of its files that stay with the job.
-    staying: BTreeSet<Seen>,
-    /// Whether a file that should return is left out. That may be made of a removed one.
+    /// Whether one of its files is left out, or stays with the job. That may be made of a removed one.
     pub is_incomplete: bool,
 }
 
@@ -75,20 +73,6 @@ impl Changes {
         self.added.insert(path);
     }
 
-    /// Notes a file that stays with the job. It may be a removed one under a new name.
-    pub fn stay(&mut self, file: &folder::File) {
-        let Output { id: blob, len } = file.content;
-        // Only a native task's files have times, and an empty file holds nothing to lose.
-        if let Some(time) = file.modified.filter(|_| len > 0) {
-            let modified_ns = time.as_nanos() as u64;
-            let ways = [
-                Seen::Content { blob, len },
-                Seen::Stamp { len, modified_ns },
-            ];
-            self.staying.extend(ways);
-        }
-    }
-
     /// Removes what is still as the task saw it.
     pub fn remove(&self, places: &Places<'_>, returned: &mut Returned) {
         // In this order, a folder is empty when its turn comes.
@@ -100,10 +84,8 @@ impl Changes {
                 continue;
             };
             let removal = if self.is_incomplete {
-                Err(io::Error::other("another file of that task is left out"))
-            } else if self.staying.contains(seen) {
                 Err(io::Error::other(
-                    "it has moved; name its new path with `--return`",
+                    "another file of that task has not come back; name that with `--return`",
                 ))
             } else if is_written_since(&place, self.began) || !is_as_seen(&place, &about, seen) {
                 Err(io::Error::other("it has changed since"))

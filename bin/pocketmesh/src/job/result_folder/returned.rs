@@ -191,6 +191,9 @@ impl Arrival<'_> {
         for (path, entry) in task_files::entries(list) {
             let place = folder.join(&path);
             let is_added = new.contains(&path) && !is_returned(&roots, &path);
+            if let Entry::Link(_) = entry {
+                changes.links.insert(path.clone());
+            }
             match &entry {
                 Entry::Folder if is_added => self.added_folders.push((path, index)),
                 Entry::File(file) if is_added => {

@@ -34,6 +34,8 @@ pub struct Changes {
     modes: BTreeMap<String, u32>,
     /// The same for paths that the job does not name, and that are free.
     new_modes: BTreeMap<String, u32>,
+    /// The links that it returns. No mode is set through them.
+    pub links: BTreeSet<String>,
     /// The files and empty folders that it has added outside of its returned paths.
     added: BTreeSet<String>,
     /// Whether one of its files is left out, or stays with the job. That may be made of a removed one.
@@ -120,7 +122,11 @@ impl Changes {
 
     /// Call this afterwards, because a folder may become read-only.
     pub fn set_modes_of_folders(&self, places: &Places<'_>) -> Result<(), Error> {
-        for (path, mode) in self.modes(PERMISSIONS) {
+        let is_linked = |path: &str| {
+            let mut way = Path::new(path).ancestors().filter_map(Path::to_str);
+            way.any(|above| self.links.contains(above))
+        };
+        for (path, mode) in self.modes(PERMISSIONS).filter(|(path, _)| !is_linked(path)) {
             let place = places.folder.join(path);
             let about = places.about(path.as_ref());
             let is_named_link = places.named.contains(&place) && place.is_dir();

@@ -22,11 +22,11 @@ use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_native::{self as native, Changes};
 use pocketmesh_protocol::FinalTask;
-use pocketmesh_types::tree::{File, Tree};
+use pocketmesh_types::tree::{self, File, Tree};
 use pocketmesh_types::{
     JobId, JobSpec, Lookups, Native, Output, TaskIndex,
-    folder::{ADDED, Entry, is_path},
-    limits::FOLDER_LIST_BYTES_MAX,
+    folder::{ADDED, Entry, Folder},
+    limits::{FOLDER_LIST_BYTES_MAX, TREE_FILES_MAX},
     placeholder::Row,
     working_folder::EMPTY_FOLDERS,
 };
@@ -228,10 +228,7 @@ fn lines_of(
             }
             Entry::File(file) if path == EMPTY_FOLDERS => {
                 let text = read_list(store, file.content)?;
-                for path in String::from_utf8_lossy(&text)
-                    .lines()
-                    .filter(|it| is_path(it))
-                {
+                for path in empty_folders(&String::from_utf8_lossy(&text), &folder) {
                     lines.with_room(path.len()).folders.push(path.into());
                 }
             }
@@ -312,6 +309,18 @@ impl Lines {
             self.with_room(path.len()).modes.insert(path, mode);
         }
     }
+}
+
+/// A stranger may have written the `text`. So its folders get the bounds of the task's `files`.
+fn empty_folders<'a>(text: &'a str, files: &'a Folder) -> impl Iterator<Item = &'a str> {
+    let is_free = |path: &&str| {
+        let above = path.match_indices('/').map(|(end, _)| &path[..end]);
+        let mut way = above
+            .chain([*path])
+            .filter_map(|it| files.entries().get(it));
+        tree::is_path(path) && way.all(|entry| *entry == Entry::Folder)
+    };
+    text.lines().take(TREE_FILES_MAX).filter(is_free)
 }
 
 fn read_list(store: &Store, text: Output) -> io::Result<Vec<u8>> {

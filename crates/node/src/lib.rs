@@ -56,7 +56,7 @@ mod transfer;
 mod views;
 
 pub use blobs::machine_code;
-pub use compute::{local, misses, proofs, sandbox, split::SEGMENT_BYTES};
+pub use compute::{local, misses, proofs, sandbox, sent::INDEXED_TASKS_MAX, split::SEGMENT_BYTES};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::{inspect_rules, read_device_log, words::of_rule as pause_of};
 pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};

@@ -27,7 +27,7 @@ const SERVED_MAX: usize = 128;
 const SERVED_TO_OTHERS_MAX: usize = 64;
 
 /// The daemon holds the paths of all tasks in memory while it lists their files.
-const INDEXED_TASKS_MAX: u32 = 100_000;
+pub const INDEXED_TASKS_MAX: u32 = 100_000;
 
 /// Opens and serves the streams of sent folders.
 #[derive(Clone)]

@@ -6,6 +6,7 @@ use crate::job::result_folder::returned;
 use crate::job::sources::Source;
 use crate::outcome::Error;
 use pocketmesh_api::{Refusal, Split};
+use pocketmesh_node::INDEXED_TASKS_MAX;
 use pocketmesh_types::job::check_names;
 use pocketmesh_types::limits::TREE_FILES_MAX;
 use pocketmesh_types::native::{InvalidNative, plain_path, returned_paths};
@@ -67,6 +68,9 @@ impl Paths {
         };
         for path in returns {
             returned::check_place(Path::new("."), &path)?;
+            if self.runs_in_empty_folder() {
+                returned::check_free(&path)?;
+            }
         }
         if !self.is_native {
             let sent = self.sent.iter().map(|path| fill_columns(path, row));
@@ -94,9 +98,14 @@ impl Paths {
                     "{path} needs the name of an input: name the tasks' files with -i SRC"
                 )));
             }
-            let differ = !self.is_native && self.sends_by_index();
-            let indices = range.unwrap_or(0..1);
-            let mut indices = indices.take(if differ { usize::MAX } else { 1 });
+            let checked = if !self.is_native && self.sends_by_index() {
+                usize::MAX
+            } else if (self.returns.iter()).any(|path| placeholder::differs_by_task(path)) {
+                INDEXED_TASKS_MAX as usize
+            } else {
+                1
+            };
+            let mut indices = range.unwrap_or(0..1).take(checked);
             return indices.try_for_each(|index| self.add_task(&with_index(Row::new(), index)));
         }
         if split != Split::File && !self.is_native && self.sends_by_index() {
@@ -110,6 +119,10 @@ impl Paths {
             self.add_task(&with_names(with_index(Row::new(), index), &source.shown()))?;
         }
         Ok(())
+    }
+
+    fn runs_in_empty_folder(&self) -> bool {
+        self.is_native && self.sent.is_empty()
     }
 
     fn sends_by_index(&self) -> bool {

@@ -11,7 +11,7 @@ use changes::{Changes, Places};
 use futures::StreamExt;
 use pocketmesh_api::{Client, ResultScope, TaskFiles, result::LIST_FILES};
 use pocketmesh_types::folder::{self, Entry, Folder, is_within};
-use pocketmesh_types::{BlobId, Hash, Output, UnixTime};
+use pocketmesh_types::{BlobId, Hash, Output, UnixTime, text::quoted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -55,8 +55,15 @@ impl Returned {
     }
 }
 
-/// Fails if something else is where `path` needs a folder. The owner's link to one will do.
+/// Fails if something else is where `path` needs a folder or a file. The owner's link to a folder
+/// will do.
 pub fn check_place(folder: &Path, path: &str) -> Result<(), Error> {
+    let place = folder.join(path);
+    if place.is_symlink() && place.is_file() {
+        return Err(Error::usage(format!(
+            "cannot return {path:?}, which is a link to a file: name that file, or remove the link"
+        )));
+    }
     let mut above = Path::new(path).ancestors().skip(1);
     let is_in_the_way = |above: &&Path| {
         let place = folder.join(above);
@@ -68,6 +75,23 @@ pub fn check_place(folder: &Path, path: &str) -> Result<(), Error> {
             "cannot return {path:?}: {other:?} is no folder; remove it, or name another path"
         ))),
     }
+}
+
+/// Fails if a task that runs in an empty folder would return `path`, and the owner has data there.
+/// Nothing would show that it meant to append to that, or to remove it.
+pub fn check_free(path: &str) -> Result<(), Error> {
+    let has_data = match fs::read_dir(path) {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(_) => fs::metadata(path).is_ok_and(|about| about.len() > 0),
+    };
+    if has_data {
+        return Err(Error::usage(format!(
+            "cannot return {path:?}: it exists, and a job without --send cannot see it; add \
+             `--send {}`, or remove it",
+            quoted(path)
+        )));
+    }
+    Ok(())
 }
 
 /// Whether a path lies in one of the `roots` that its task returns.

@@ -79,7 +79,10 @@ fn the_stem_of_an_input_names_what_its_task_gets_and_returns() {
 #[test]
 fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
     let device = Device::allowed();
-    make(&device, "ln -s nowhere elsewhere");
+    make(
+        &device,
+        "ln -s nowhere elsewhere; mkdir old; echo 1 >old/log; ln -s old/log link",
+    );
     for (table, flags, said) in [
         ("a,b\n1\n", "-- true", "line 2"),
         ("a,a\n1,2\n", "-- true", "two columns"),
@@ -112,6 +115,17 @@ fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
             "below the working folder",
         ),
         ("a\nx\n", "--return elsewhere/{a} -- true", "is no folder"),
+        (
+            "a\nnew\nold\n",
+            "--return {a}/log -- true",
+            "add `--send old/log`",
+        ),
+        ("a\nold\n", "--return {a} -- true", "add `--send old`"),
+        (
+            "a\nlink\n",
+            "--send old --return {a} -- true",
+            "link to a file",
+        ),
         ("a\nx\nx\n", "--return {a} -- true", "would both return"),
         ("a\nx\n", "--send data -- true", "private data folder"),
     ] {
@@ -263,16 +277,14 @@ fn a_folder_that_would_arrive_incomplete_is_refused() {
 #[test]
 fn only_the_named_paths_of_a_task_that_succeeds_are_written() {
     let (laptop, _server) = pair();
-    make(
-        &laptop,
-        "mkdir 0 1; echo old | tee 0/file 0/kept 1/file secret",
-    );
     let script =
         "cd {index} 2>/dev/null || { mkdir {index}; cd {index}; }; echo new | tee file ../secret
                   chmod 4751 file; mkdir empty; ln -s file near; exit {index}";
-    let line = "run --native --range 0..2 --return {index} -- sh -c {}";
+    let line = "run --native --id-only --range 0..2 --return {index} -- sh -c {}";
+    let job = laptop.ok(line, &[script]);
+    make(&laptop, "mkdir 0 1; echo old | tee 0/kept 1/file secret");
     assert_contains(
-        &laptop.fails(line, &[script]),
+        &laptop.fails("job watch {}", &[job.trim()]),
         "task 1: exit code 1 on server",
     );
     let texts = ["0/near", "0/kept", "1/file", "secret"].map(|path| read(&laptop, path));
@@ -346,7 +358,7 @@ fn a_rerun_mixes_results_of_old_and_new_sent_files_only_on_request() {
 fn a_disk_without_room_for_a_returned_file_keeps_the_old_ones() {
     let device = Device::allowed();
     make(&device, "echo old | tee a b");
-    let line = "run --native --id-only --return a --return b -- sh -c {}";
+    let line = "run --native --id-only --send a --send b --return a --return b -- sh -c {}";
     let job = device.ok(line, &["echo new >a; head -c 1M /dev/zero >b"]);
     // Writing fails at this limit as it does on a full disk.
     let script =

@@ -90,6 +90,8 @@ struct Plan<'a> {
     originals: BTreeMap<BlobId, File>,
     /// The blobs that have yet to get those.
     unlinked: Vec<BlobId>,
+    /// The file that is a link to each blob. Others are copies, or programs would take them for one.
+    links: BTreeMap<BlobId, String>,
     missing: Vec<Missing<'a>>,
     /// The bytes of folders, links and copies.
     own_bytes: u64,
@@ -333,7 +335,9 @@ impl<'a> Plan<'a> {
             flags.require_wanted()?;
             folders.extend(at.match_indices('/').map(|(end, _)| &at[..end]));
             let bytes = match entry {
-                Entry::File(file) if file.content.len > 0 => plan.add_file(place, file, store)?,
+                Entry::File(file) if file.content.len > 0 => {
+                    plan.add_file(at, place, file, store)?
+                }
                 _ => BLOCK_BYTES,
             };
             plan.own_bytes = plan.own_bytes.saturating_add(bytes);
@@ -349,19 +353,24 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the bytes of its copy, if it needs one.
-    fn add_file(&mut self, place: &'a str, file: &File, store: &Store) -> io::Result<u64> {
+    fn add_file(
+        &mut self,
+        at: &str,
+        place: &'a str,
+        file: &File,
+        store: &Store,
+    ) -> io::Result<u64> {
         let id = file.content.id;
         let original = match self.originals.get(&id) {
             Some(original) => *original,
             None => self.choose_original(place, file, store)?,
         };
         self.originals.insert(id, original);
-        let bytes = original.content.len.max(BLOCK_BYTES);
-        Ok(if needs_copy(&original, file) {
-            bytes
-        } else {
-            0
-        })
+        if needs_copy(&original, file) || self.links.contains_key(&id) {
+            return Ok(original.content.len.max(BLOCK_BYTES));
+        }
+        self.links.insert(id, at.into());
+        Ok(0)
     }
 
     /// A blob gets the attributes of its first file, unless another tree shows it already.
@@ -389,15 +398,15 @@ impl<'a> Plan<'a> {
         for id in &self.unlinked {
             store.set_attributes(*id, |blob| set_attributes(blob, &self.originals[id]))?;
         }
-        for (path, (_, entry)) in &self.entries {
-            let path = path.as_ref();
+        for (at, (_, entry)) in &self.entries {
+            let path = at.as_ref();
             match entry {
                 Entry::Link(target) => files::symlink(tree, path, target.as_ref())?,
                 Entry::Folder => files::create_folder(tree, path)?,
                 Entry::File(file) if file.content.len == 0 => {
                     set_attributes(&files::create(tree, path)?, file)?;
                 }
-                Entry::File(file) if needs_copy(&self.originals[&file.content.id], file) => {
+                Entry::File(file) if self.links.get(&file.content.id) != Some(at) => {
                     let mut copy = files::create(tree, path)?;
                     io::copy(&mut store.reader(file.content.id)?, &mut copy)?;
                     set_attributes(&copy, file)?;

@@ -117,6 +117,12 @@ pub fn a_folder_arrives_whole_at_its_own_path() {
         .unwrap_err();
 }
 
+pub fn equal_files_stay_two() {
+    let lab = Lab::new("mkdir data; echo 1 | tee data/a data/b; touch -d 2020-01-01 data/*");
+    let line = "cp -a data /tmp; echo 2 >>/tmp/data/a; cat /tmp/data/b";
+    assert_eq!(lab.ben.run(lab.task(&["data"], line)).unwrap(), "1\n");
+}
+
 pub fn a_relative_path_is_no_link_and_a_returned_one_is_a_copy() {
     let lab = Lab::new(
         "mkdir -p db/in many; echo 1 | tee db/a db/in/b log; cd many; seq 300 | xargs touch",

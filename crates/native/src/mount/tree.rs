@@ -133,6 +133,8 @@ impl Tree {
             return Ok(child);
         }
         match Notice::of(name) {
+            // Python makes its bytecode anew.
+            None if name == "__pycache__" => {}
             None => self.note_lookup(folder, name, flags)?,
             Some(Notice::Import) => *self.imports.entry(folder).or_default() += 1,
             Some(Notice::Listing) => self.note_listing(folder, flags)?,

@@ -209,7 +209,7 @@ pub fn a_miss_fails_the_task_whatever_its_exit_code() {
 
 pub fn python_misses_what_it_lists_or_imports_and_nothing_else() {
     let lab = Lab::new(
-        "mkdir csv json; touch a.csv b.csv ours.py json/__init__.py
+        "mkdir csv json __pycache__; touch a.csv b.csv ours.py json/__init__.py
          echo 'import csv, importlib.metadata as m; m.entry_points()' >tool.py",
     );
     let task = |line: &str| lab.task(&["tool.py", "a.csv"], &format!("{line} || true"));

@@ -160,7 +160,9 @@ fn the_daemon_keeps_a_miss_as_a_failure_and_a_rerun_repeats_only_its_task() {
     };
     assert_eq!(failed["index"], 1);
     assert_contains(&text_of(&failed["exit"]), "`--send config-1`");
-    assert_partial(&place.run(&["job", "get", &id]), "`--send config-1`");
+    let fetched = place.run(&["job", "get", &id]);
+    assert_partial(&fetched, "`--send config-1`");
+    assert_contains(&fetched.stderr, " --send PATH`");
     let repeated = place.run(&["exec", "--job", &id, "--task", "1"]);
     repeated.fails(1, &["`--send config-1`"]);
 

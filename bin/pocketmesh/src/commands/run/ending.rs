@@ -161,6 +161,10 @@ pub async fn rerun_hint(
     if origins.is_ok_and(|origins| origins.iter().any(may_be_repaired)) {
         line += " --changed";
     }
+    // A sandboxed task that has missed a file names it.
+    if (report.failed.iter()).any(|task| task.exit.contains("`--send ")) {
+        line += " --send PATH";
+    }
     // A native task names the limit that has ended it.
     for flag in ["--timeout", "--needs memory=SIZE"] {
         let is_named = |task: &FailedTask| task.stderr.ends_with(&format!("`{flag}`\n"));

@@ -267,7 +267,11 @@ pub fn take(
             let source = sources[Path::new(path)];
             let file = files::open(root, source).map_err(refused)?;
             *content = blobs.save(&mut file.take(content.len), content.len)?;
-            files::unlink(root, source, FileType::RegularFile).map_err(refused)?;
+            let removed = files::unlink(root, source, FileType::RegularFile);
+            // Any other task's files go with its folder, also the read-only ones.
+            if wanted.native.resident {
+                removed.map_err(refused)?;
+            }
         }
     }
     add_changes(&mut outline, &changes, blobs)?;

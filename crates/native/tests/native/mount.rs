@@ -275,6 +275,8 @@ pub fn a_change_returns_or_fails_the_task() {
         let task = lab.returning(&[sent], &["work/log", "work/in", "results/a"], line);
         assert_eq!(files_of(&lab, task), ["b", "results/a", "work/log"]);
     }
+    let line = "mkdir kept; echo 1 >kept/a; chmod 555 kept";
+    assert_eq!(files_of(&lab, lab.task(&["work"], line)), ["kept/a"]);
     let line = "touch new; mkdir work/empty";
     assert_eq!(
         files_of(&lab, lab.task(&["work"], line)),

@@ -459,9 +459,12 @@ pub async fn fetch(
     if dir.is_none() && files > 0 {
         let files = quantity::count(files, "file");
         let get = command(context, "job get", id);
-        context.note(format!(
-            "the tasks left {files}: fetch them with `{get} -o DIR`"
-        ));
+        // A local run would have left those in the folder, so even `--quiet` says so.
+        if returned.staying > 0 || !context.quiet {
+            output::note(format!(
+                "the tasks left {files}: fetch them with `{get} -o DIR`"
+            ));
+        }
     }
     let has_all = dir.is_some() || !context.json && files == 0 && returned.is_whole();
     if which == ResultScope::Final && has_all {

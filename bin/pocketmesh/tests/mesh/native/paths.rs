@@ -163,7 +163,7 @@ fn new_files_join_a_sent_working_folder_and_none_is_lost() {
     make(&laptop, "mkdir project; echo 1 >project/a");
     let run = |flags: &str, script| run_in_project(&laptop, &format!("--send . {flags}"), script);
     let ended = run(
-        "",
+        "--quiet",
         "mkdir new; cat a | tee new/copy .profile conftest.py; pwd >where",
     );
     ended.succeeds();

@@ -321,6 +321,9 @@ impl Index<'_> {
                 walk.skip_folder();
                 continue;
             }
+            if is_unfinished_bytecode(at) {
+                continue;
+            }
             let added = at.symlink_metadata().and_then(|about| self.add(at, &about));
             let added =
                 unless_absent(added).map_err(|error| refusal(&at.to_string_lossy(), error))?;
@@ -443,6 +446,12 @@ pub fn has_left_out(folder: &str, list: &Folder) -> bool {
 fn is_partial_result(folder: &Path) -> bool {
     let name = folder.file_name().unwrap_or_default();
     name.to_string_lossy().starts_with(folder::PARTIAL_PREFIX)
+}
+
+/// Python writes `NAME.pyc.NUMBER` and renames it, so that would be gone before a task gets it.
+fn is_unfinished_bytecode(path: &Path) -> bool {
+    let is_in_cache = path.parent().is_some_and(|it| it.ends_with("__pycache__"));
+    is_in_cache && path.with_extension("").extension() == Some("pyc".as_ref())
 }
 
 fn file_of(id: pocketmesh_types::BlobId, about: &Metadata) -> File {

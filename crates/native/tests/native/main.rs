@@ -84,6 +84,7 @@ fn main() -> ExitCode {
         packages::an_interpreter_is_dropped_only_after_an_interrupted_download,
         packages::a_requirement_names_only_a_package,
         sent::a_folder_arrives_whole_at_its_own_path,
+        sent::bytecode_that_is_being_written_is_not_sent,
         sent::equal_files_stay_two,
         sent::a_relative_path_is_no_link_and_a_returned_one_is_a_copy,
         sent::a_second_job_sends_only_what_has_changed_and_lenders_share,

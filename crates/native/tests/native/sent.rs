@@ -117,6 +117,13 @@ pub fn a_folder_arrives_whole_at_its_own_path() {
         .unwrap_err();
 }
 
+pub fn bytecode_that_is_being_written_is_not_sent() {
+    let lab = Lab::new("mkdir -p env/__pycache__; cd env/*; echo 1 >a.pyc; echo 2 >b.pyc.1405");
+    let task = lab.task(&["env"], "ls env/__pycache__");
+    shell(&lab.ana, "cd env/*; mv b.pyc.1405 b.pyc");
+    assert_eq!(lab.ben.run(task).unwrap(), "a.pyc\n");
+}
+
 pub fn equal_files_stay_two() {
     let lab = Lab::new("mkdir data; echo 1 | tee data/a data/b; touch -d 2020-01-01 data/*");
     let line = "cp -a data /tmp; echo 2 >>/tmp/data/a; cat /tmp/data/b";

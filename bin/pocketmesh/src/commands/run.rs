@@ -457,14 +457,7 @@ pub async fn fetch(
         note_returned(context, returned, home);
     }
     if dir.is_none() && files > 0 {
-        let files = quantity::count(files, "file");
-        let get = command(context, "job get", id);
-        // A local run would have left those in the folder, so even `--quiet` says so.
-        if returned.staying > 0 || !context.quiet {
-            output::note(format!(
-                "the tasks left {files}: fetch them with `{get} -o DIR`"
-            ));
-        }
+        note_left(context, id, files, returned);
     }
     let has_all = dir.is_some() || !context.json && files == 0 && returned.is_whole();
     if which == ResultScope::Final && has_all {
@@ -488,6 +481,17 @@ pub async fn fetch(
         context.note(format!("after a fix: `{rerun}`"));
     }
     Ok(retracted::verdict(report.retracted.as_ref(), exit))
+}
+
+fn note_left(context: &Context, id: &str, files: u64, returned: Returned) {
+    let files = quantity::count(files, "file");
+    let get = command(context, "job get", id);
+    // A local run would have left those in the folder, so even `--quiet` says so.
+    if returned.staying > 0 || !context.quiet {
+        output::note(format!(
+            "the tasks left {files}: fetch them with `{get} -o DIR`"
+        ));
+    }
 }
 
 fn note_returned(context: &Context, returned: Returned, home: &str) {

@@ -20,7 +20,7 @@ LEFT_OUT = """
     """
 SCRIPT = """
 import atlas, pathlib
-site = pathlib.Path(atlas.__file__).parents[1]
+site = pathlib.Path("/in")
 print(*(it.relative_to(site) for it in site.rglob("*") if it.is_file() and it.name != "task.py"))
 """
 

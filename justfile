@@ -47,23 +47,23 @@ lint *args:
 ci *args:
     .ci/run "$@"
 
-# The speed of a mesh on this machine; `just bench compare` needs Ray: crates/bench/README.md.
+# The speed of a mesh on this machine; `just bench compare` needs Ray: crates/checks/bench/README.md.
 bench *args:
     cargo run --release --locked -- bench "$@"
 
-# One fuzz target for some seconds, or on the input in a file: crates/fuzz/README.md lists the targets.
+# One fuzz target for some seconds, or on the input in a file: crates/checks/fuzz/README.md lists the targets.
 fuzz target *args:
-    crates/fuzz/run "$@"
+    crates/checks/fuzz/run "$@"
 
 # The tests of the chain, daemons that settle a job on our devnet and on anvil, and the dashboard's pages about it.
 settlement:
-    crates/chain/contracts/check
-    crates/chain/check
+    crates/services/chain/engine/contracts/check
+    crates/services/chain/engine/check
 
 # Compile the contracts into their artifacts, and let Slither read them. Needs Node.js and Python.
 contracts:
-    cd crates/chain/contracts && npm ci && node compile.js
-    crates/chain/contracts/analyse --fail-none
+    cd crates/services/chain/engine/contracts && npm ci && node compile.js
+    crates/services/chain/engine/contracts/analyse --fail-none
 
 # Build the dashboard into the binary, and use it in a browser. Needs Node.js and Chromium.
 dashboard:

@@ -56,16 +56,16 @@ floats-speed model:
     mkdir -p target/floats
     for simd in -simd128 +simd128; do \
         rustc --edition 2024 -O --crate-type cdylib --target wasm32-unknown-unknown -C target-feature=$simd \
-            crates/bench/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
+            crates/checks/bench/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
     cargo run --release --locked --features measure --example floats -- "$1" target/floats/*.wasm
 
-# Real models beside other programs: a script of crates/models/peers. See
+# Real models beside other programs: a script of crates/services/models/engine/peers. See
 # specs/protocol/inference.md.
 models script *args:
     cargo build --release --locked --features measure --bin pocketmesh --example native --example forms
     python3 -m venv target/peers
-    target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
-    shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/models/peers/{{script}}.py "$@"
+    target/peers/bin/pip install -q -r crates/services/models/engine/peers/requirements.txt
+    shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/services/models/engine/peers/{{script}}.py "$@"
 
 # Each of those scripts at its smallest size. Downloads gigabytes; specs/protocol/inference.md says what they need.
 models-check:
@@ -85,7 +85,7 @@ model-fraud model smaller other:
 # The benchmarks at a tiny size, also beside Ray and Garage, which it installs.
 bench-check:
     cargo build --locked --bin pocketmesh --example made
-    crates/bench/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" --all
+    crates/checks/bench/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" --all
     cargo test --locked --features parts --bench parts
 
 # The parts of a task's cost, with criterion. `just long parts claim` selects by name.
@@ -95,12 +95,12 @@ parts *args:
 # Checks a requester's instructions per task; `--reset` accepts them. Needs valgrind.
 instructions *args:
     cargo build --release --locked --bin pocketmesh
-    crates/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
+    crates/checks/bench/instructions "${CARGO_TARGET_DIR:-target}/release/pocketmesh" "$@"
 
 # Where the time of no-op tasks goes. Needs perf and `cargo install --locked inferno`.
 flame svg="target/flame.svg":
     cargo build --release --locked --bin pocketmesh
-    crates/bench/flame "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --works noop --tasks 100000 > "$1"
+    crates/checks/bench/flame "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --works noop --tasks 100000 > "$1"
 
 # A gibibyte of text, counted on four peers: minutes, and some gigabytes of disk.
 large:

@@ -1,6 +1,6 @@
 """Members find each other behind each kind of router. specs/protocol/nat.md §2, §6, §7.
 
-The months of these events run in virtual time, in `crates/network/src/connectivity/tests`.
+The months of these events run in virtual time, in `crates/runtime/network/src/connectivity/tests`.
 """
 
 import os

@@ -1,6 +1,6 @@
 //! The overlay: the connection graph, and how gossip spreads. The numbers come from `overlay.toml`.
 //!
-//! A test in `crates/network` measures the same numbers on real swarms.
+//! A test in `crates/runtime/network` measures the same numbers on real swarms.
 
 use crate::rng::SimRng;
 use pocketmesh_types::Hash;

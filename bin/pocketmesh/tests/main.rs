@@ -6,15 +6,15 @@ mod cli;
 mod contract;
 mod harness;
 mod interface;
-#[path = "../../../crates/sandbox/tests/zoo/made.rs"]
+#[path = "../../../crates/runtime/sandbox/tests/zoo/made.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod made;
 mod mesh;
-#[path = "../../../crates/sandbox/tests/preview1/mod.rs"]
+#[path = "../../../crates/runtime/sandbox/tests/preview1/mod.rs"]
 mod preview1;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
-#[path = "../../../crates/sandbox/tests/zoo/text.rs"]
+#[path = "../../../crates/runtime/sandbox/tests/zoo/text.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod text;
 #[cfg(feature = "chain")]

@@ -193,7 +193,8 @@ fn ten_workers_with_a_liar_are_settled_in_one_batch_on_the_devnet() {
 
 #[test]
 fn the_same_on_anvil() {
-    let contracts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/chain/contracts");
+    let contracts =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/services/chain/engine/contracts");
     // The package `anvil` only starts the one for this platform, and would not pass a signal on.
     let packages = std::fs::read_dir(contracts.join("node_modules/@foundry-rs"));
     let mut binaries = packages
@@ -202,7 +203,7 @@ fn the_same_on_anvil() {
         .flatten()
         .map(|one| one.path().join("bin/anvil"));
     let Some(anvil) = binaries.find(|binary| binary.is_file()) else {
-        return crate::skip::because("needs `npm ci` in crates/chain/contracts");
+        return crate::skip::because("needs `npm ci` in crates/services/chain/engine/contracts");
     };
     let (_anvil, address) = start(Command::new(anvil).args(["--port", "0"]), "Listening on ");
     settle(&format!("http://{address}"));

@@ -33,7 +33,7 @@ pub enum BenchCommand {
 #[derive(Debug, Args)]
 pub struct Compare {
     /// The other system's script, from the source code
-    #[arg(default_value = "crates/bench/peers/bench_ray.py")]
+    #[arg(default_value = "crates/checks/bench/peers/bench_ray.py")]
     #[arg(value_parser = path())]
     pub script: PathBuf,
     /// The Python that has the other system installed

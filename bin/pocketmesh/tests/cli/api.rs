@@ -71,7 +71,7 @@ fn code<T>(reply: Result<T, ClientError>) -> Code {
 #[test]
 fn the_committed_openapi_document_is_current() {
     let document = format!("{:#}\n", Daemon::start().document());
-    assert_snapshot("../../crates/api/openapi.json", &document);
+    assert_snapshot("../../crates/runtime/api/openapi.json", &document);
 }
 
 #[test]

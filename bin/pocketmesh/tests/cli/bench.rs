@@ -12,7 +12,7 @@ fn works_give_the_digests_of_the_other_systems() {
                    --tasks 20 --cpu-tasks 2 --data-tasks 1";
     let line = Place::new().run(&typed(command, &[])).json();
     assert_kept("bench", &shape(&line));
-    // From `crates/bench/peers/bench_pool.py`, at the same sizes.
+    // From `crates/checks/bench/peers/bench_pool.py`, at the same sizes.
     for (work, digest) in [
         ("noop", "bc5b7614cc78dc95"),
         ("primes", "78d9a2d707bd0c4e"),

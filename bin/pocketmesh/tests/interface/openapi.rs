@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// A test in `cli/api.rs` keeps it equal to the daemon's.
-const DOCUMENT: &str = include_str!("../../../../crates/api/openapi.json");
+const DOCUMENT: &str = include_str!("../../../../crates/runtime/api/openapi.json");
 
 fn describe(document: &Value) -> Value {
     let schemas = &document["components"]["schemas"];

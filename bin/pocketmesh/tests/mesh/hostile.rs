@@ -1,5 +1,5 @@
 //! Hostile programs that demand much memory of a daemon: through their size, their compiled size,
-//! or their output. `crates/sandbox/tests/zoo` has the code that generates them.
+//! or their output. `crates/runtime/sandbox/tests/zoo` has the code that generates them.
 
 use crate::made::{Parts, command};
 use crate::text::module;

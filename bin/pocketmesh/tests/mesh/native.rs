@@ -68,7 +68,8 @@ fn only_the_local_command_allows_native_tasks() {
 
     // The API has no request for it, and neither have the settings, which the API can change.
     let api: serde_json::Value =
-        serde_json::from_str(include_str!("../../../../crates/api/openapi.json")).expect("JSON");
+        serde_json::from_str(include_str!("../../../../crates/runtime/api/openapi.json"))
+            .expect("JSON");
     for (path, methods) in api["paths"].as_object().expect("paths") {
         let mut methods = methods.as_object().expect("methods").keys();
         assert!(!path.contains("native") || methods.all(|method| method == "get"));

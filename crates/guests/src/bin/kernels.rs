@@ -1,7 +1,7 @@
-//! `kernels noop | data | primes LOW HIGH | mandel INDEX`: the kernels of `crates/bench`, exactly
+//! `kernels noop | data | primes LOW HIGH | mandel INDEX`: the kernels of `crates/checks/bench`, exactly
 //! as other systems run them. `noop` and `data` read standard input.
 
-#[path = "../../../bench/src/kernels.rs"]
+#[path = "../../../checks/bench/src/kernels.rs"]
 mod kernels;
 
 use std::error::Error;

@@ -1,4 +1,4 @@
-//! `model list --available`: the models that `crates/models/peers` compares with transformers.
+//! `model list --available`: the models that `crates/services/models/engine/peers` compares with transformers.
 
 use crate::context::Context;
 use crate::format::table::Table;

@@ -21,7 +21,7 @@ use std::{
 };
 
 /// It goes with the data, so that an export needs neither a mesh nor this program.
-const READER: &str = include_str!("../../../../../crates/storage/read_export.py");
+const READER: &str = include_str!("../../../../../crates/services/storage/engine/read_export.py");
 
 pub async fn run(context: &Context, dir: &Path) -> Outcome {
     let unwritable = |error: io::Error| {

@@ -23,7 +23,7 @@ _WORKING_FOLDER = "/pocketmesh-calls"
 # These may name the environment, but the daemon or the shell sets them.
 _NOT_PASSED = ("_", "OLDPWD", "PATH", "PWD", "PYTHONPATH")
 
-# A device says this: crates/native/src/python.rs and confinement/packages.rs.
+# A device says this: crates/runtime/native/src/python.rs and confinement/packages.rs.
 _CANNOT_INSTALL = re.compile(
     "uv cannot make the environment|needs `uv`|cannot install the packages"
 )

@@ -7,7 +7,7 @@ from .._task.site import LEFT_OUT_VARIABLE
 from . import installed
 from .modules import Needs
 
-# A worker writes this instead of starting the task's process: crates/native/src/python.rs.
+# A worker writes this instead of starting the task's process: crates/runtime/native/src/python.rs.
 _INSTALL_FAILURE = re.compile(r"pocketmesh on \S+: uv cannot make the environment")
 
 

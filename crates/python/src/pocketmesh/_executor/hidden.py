@@ -1,4 +1,4 @@
-"""Which hidden files stay here. The rule is that of crates/inputs/src/walk.rs."""
+"""Which hidden files stay here. The rule is that of crates/runtime/inputs/src/walk.rs."""
 
 from pathlib import Path
 

@@ -40,7 +40,7 @@ _ENDINGS = {
     "OutputLimit": 'its result is too large: raise the limit with `limits={"output": BYTES}`',
     "Trap": "Python crashed",
 }
-# How a device ends a task with a sent environment: crates/native/src/mount.
+# How a device ends a task with a sent environment: crates/runtime/native/src/mount.
 _MISS = re.compile(r'^pocketmesh on \S+: the task ((?:looked for|listed|wrote) ".*"), ', re.M)
 
 

@@ -1,0 +1,1 @@
+../../../../simulations/lab/daemons.py

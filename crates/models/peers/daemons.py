@@ -1,1 +1,0 @@
-../../../simulations/lab/daemons.py

@@ -1,0 +1,86 @@
+//! The daemon: drives the protocol with a network, a sandbox, blobs, a disk and a clock.
+//!
+//! [`run()`] is a whole daemon. `pocketmesh-protocol` makes every decision; this crate carries out
+//! its effects and reports their results. Nothing here decides who works, which result is right, or
+//! what is owed.
+//!
+//! [`chain`] plugs into a running daemon. The other public modules need none: they read a data
+//! folder, or run a single task.
+//!
+//! A module imports only those below it in this table. `crates/checks/tidy` reads it, and checks that.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `run` | the start and the end of a daemon |
+//! | `control` | the server of the control API |
+//! | `driver` | the event loop, which alone changes the protocol's state |
+//! | `folder` | the whole data folder: its check, its backup and its restore |
+//! | `services` | what else the daemon does with peers, with a folder for each service |
+//! | `views` | what the owner is shown of jobs and credit |
+//! | `device` | the owner's rules, and changes of the settings |
+//! | `measures` | the places of peers, and the time that this device gives |
+//! | `disk` | recovery, free space, deletions and upgrades |
+//! | `credit` | payments, their history and their audit |
+//! | `journal` | the entries and checkpoints of the journal |
+//! | `compute` | inputs, executions, results and proofs of tasks |
+//! | `grants` | the table of who may do what on this device |
+//! | `blobs` | fetching and serving blobs |
+//! | `transfer` | the progress of a transfer, and the reason of a wait |
+//! | `admission` | the gate that keeps denied peers from all streams |
+//! | `home` | the key, the configuration and the layout of a data folder |
+//! | `answers` | building blocks for the handlers of requests |
+//! | `shortage` | which failures are this device's own, and so mean waiting |
+//! | `statements` | opens sealed receipts and vouchers |
+//! | `clock` | the two clocks |
+
+mod admission;
+mod answers;
+mod blobs;
+mod clock;
+mod compute;
+mod control;
+pub mod credit;
+mod device;
+mod disk;
+mod driver;
+pub mod folder;
+pub mod grants;
+pub mod home;
+mod journal;
+mod measures;
+mod run;
+mod services;
+mod shortage;
+mod statements;
+mod transfer;
+mod views;
+
+pub use blobs::machine_code;
+pub use compute::{local, misses, proofs, sandbox, sent::INDEXED_TASKS_MAX, split::SEGMENT_BYTES};
+pub use control::{DEFAULT_CEILING, loopback};
+pub use device::{inspect_rules, read_device_log, words::of_rule as pause_of};
+pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};
+pub use driver::LoopError;
+pub use home::Home;
+pub use journal::{ReadError, read as read_journal};
+pub use measures::atlas::unknown_factors;
+pub use pocketmesh_blobs::WriteBack;
+pub use pocketmesh_device as sensing;
+pub use pocketmesh_exit as exit;
+pub use pocketmesh_native as native;
+pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
+pub use pocketmesh_sites::{
+    hashed as site_hashed, hides_more as site_hides_more, rules as site_rules,
+    saved_patterns as site_patterns,
+};
+pub use pocketmesh_storage::saved_words;
+pub use pocketmesh_store::{FolderLock, LockError, LogFile};
+pub use pocketmesh_study as study;
+pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
+pub use services::exit::consent as exit_consent;
+pub use services::sharing::shares::ModelShares;
+pub use services::site_words;
+pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
+pub use services::storage::unfinished::BackupMark;
+pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
+pub use views::{reasons, support, wallet};

@@ -261,11 +261,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         Effect::Compute(effect) => perform_compute(model, at, effect),
         // A model that has these services, or an owner, intercepts them.
         Effect::ReportGossip { .. }
-        | Effect::Relay(_)
-        | Effect::Storage(_)
-        | Effect::Sites(_)
-        | Effect::Exit(_)
-        | Effect::Studies(_)
+        | Effect::Service(_)
         | Effect::Membership(_)
         | Effect::FormerMember { .. }
         | Effect::Reply { .. }

@@ -17,6 +17,7 @@ use crate::{
     truth::{Truth, index_of},
     world::{Scheduled, World},
 };
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Effect, Input, Peer,
     services::storage::{Effect as StorageEffect, Input as StorageInput, RentTerms},
@@ -70,7 +71,7 @@ impl Services {
     fn perform(&mut self, context: &mut Context<'_>, at: u32, effect: Effect) {
         let peer = context.core.host(at).id;
         match effect {
-            Effect::Storage(effect) => {
+            Effect::Service(ServiceEffect::Storage(effect)) => {
                 let locker = match effect {
                     StorageEffect::Drop(id) => self.lockers.values_mut().find(|it| it.id == id),
                     _ => self.lockers.get_mut(&at),
@@ -79,12 +80,12 @@ impl Services {
                     locker.perform(context, peer, effect);
                 }
             }
-            Effect::Sites(effect) => {
+            Effect::Service(ServiceEffect::Sites(effect)) => {
                 if let Some(site) = self.sites.get_mut(&at) {
                     site.perform(context, effect);
                 }
             }
-            Effect::Studies(effect) => {
+            Effect::Service(ServiceEffect::Studies(effect)) => {
                 let mut studies = self.studies.values_mut();
                 if let Some(study) = studies.find(|study| study.ticket() == effect.ticket) {
                     study.on_verdict(context, peer, effect.verdict);

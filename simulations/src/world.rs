@@ -22,6 +22,7 @@ use crate::{
     trace::Trace,
     truth::Truth,
 };
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, compute, settlement};
 use pocketmesh_types::{Credits, PeerId, UnixTime};
 use pocketmesh_wire::Message;
@@ -249,7 +250,9 @@ impl Model for World {
 
     fn intercept(&mut self, at: u32, mut effect: Effect) -> Option<Effect> {
         match &mut effect {
-            Effect::Storage(_) | Effect::Sites(_) | Effect::Studies(_) => {
+            Effect::Service(
+                ServiceEffect::Storage(_) | ServiceEffect::Sites(_) | ServiceEffect::Studies(_),
+            ) => {
                 self.begin_service_effect(at, effect);
                 return None;
             }

@@ -9,7 +9,6 @@ pub mod chain;
 mod config;
 mod credit;
 mod exec;
-pub mod exit;
 mod fleet;
 mod grants;
 mod help;
@@ -19,7 +18,7 @@ mod mesh;
 mod model;
 mod native;
 mod provide;
-mod run;
+mod services;
 pub mod site;
 pub mod storage;
 pub mod study;
@@ -30,30 +29,28 @@ pub mod usage;
 pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
-use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
-use clap::{ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
-pub use grants::{Custody, Extras, Grantees, GrantsCommand, TrustedWorkers};
+pub use grants::{Custody, Extras, GrantsCommand};
 pub use job::{Attempts, Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
-pub use native::{Native, NativeJob, NativeRerun, Need};
-use pocketmesh_inputs::walk::is_whole;
-use pocketmesh_node::home::Profile;
-use pocketmesh_node::sabotage::Sabotage;
+pub use native::Native;
+use pocketmesh_cli::args::{Daemon, Global, Grantees, path};
+use pocketmesh_home::Profile;
+use pocketmesh_jobs::args::{Run, only_run};
 pub use provide::Provide;
-pub use run::{Layout, Privacy, Run, Submitting, Task};
 use std::ffi::OsString;
 use std::path::PathBuf;
 pub use support::Support;
 pub use testnet::{Cheats, Demo, Newcomer, Testnet};
 
 /// Pool computers, back up files and share AI models, without a central server
-#[derive(Debug, Parser)]
+#[derive(Parser)]
 #[command(
     name = "pocketmesh",
     version,
@@ -73,9 +70,7 @@ impl Cli {
     /// Building the parsers of all commands takes longer than a small task. So that of `run` is
     /// tried alone first. Help and errors always come from the whole.
     pub fn of_process() -> Result<Self, clap::Error> {
-        let run = Run::augment_args(clap::Command::new("run"));
-        let only_run = Global::augment_args(clap::Command::new("pocketmesh")).subcommand(run);
-        only_run
+        only_run()
             .try_get_matches()
             .and_then(|mut matches| Self::from_arg_matches_mut(&mut matches))
             .or_else(|_| Self::with_all_commands())
@@ -110,41 +105,8 @@ impl Cli {
     }
 }
 
-/// Parses a path. No shell expands a `~` in a job file, in a variable, or after `--flag=`.
-fn path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().map(|typed| {
-        let path = pocketmesh_text::expand_home(&typed);
-        // Replacing `~` drops the end of `~/data/.`, which asks for hidden files.
-        if is_whole(&typed) && !is_whole(&path) {
-            path.join(".")
-        } else {
-            path
-        }
-    })
-}
-
-/// Flags that every command accepts.
-#[derive(Debug, Clone, Args)]
-// Otherwise the help would scatter these among the flags of each command.
-#[command(next_display_order = 900)]
-pub struct Global {
-    /// The peer's data folder [default: ~/.local/share/pocketmesh]
-    #[arg(long, global = true, value_name = "DIR", env = "POCKETMESH_HOME")]
-    #[arg(value_parser = path())]
-    pub data_dir: Option<PathBuf>,
-    /// Print the output as JSON
-    #[arg(long, global = true)]
-    pub json: bool,
-    /// Show more details; -vv shows even more
-    #[arg(short, long, global = true, action = ArgAction::Count)]
-    pub verbose: u8,
-    /// Show only answers and errors
-    #[arg(short, long, global = true, conflicts_with = "verbose")]
-    pub quiet: bool,
-}
-
 /// The commands. `help::GROUPS` says where the help lists each.
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub enum Command {
     /// Create a peer: its identity and its configuration
     Init {
@@ -343,11 +305,8 @@ pub enum Command {
     /// Host websites on this device
     #[command(subcommand)]
     Edge(site::Edge),
-    /// Reach the internet through another peer: SOCKS5 and HTTP, until Ctrl-C or with --keep
-    Proxy(Box<exit::Proxy>),
-    /// Let peers that you choose reach the internet from your address
-    #[command(subcommand)]
-    Exit(exit::ExitCommand),
+    #[command(flatten)]
+    OfService(services::OfService),
     /// Compute statistics or train a model on data that never leaves its owners' devices
     #[command(subcommand)]
     Study(study::Study),
@@ -441,44 +400,6 @@ pub enum Service {
 pub enum Upgrade {
     /// Read the data folder, and say what the next start will change in it
     Check,
-}
-
-/// `daemon`
-#[derive(Debug, Default, Args)]
-pub struct Daemon {
-    /// Run in the background, and return when the daemon answers; `stop` ends it
-    #[arg(long, conflicts_with_all = ["sabotage", "until_stdin_ends"])]
-    pub detach: bool,
-    /// Work only for you and your fleet, until `config set provide.private false`
-    #[arg(long)]
-    pub private: bool,
-    /// Marks the process that --detach starts
-    #[arg(long, hide = true)]
-    pub background: bool,
-    /// Listen on this address instead of those in the configuration, e.g. /ip4/0.0.0.0/tcp/4001;
-    /// can be repeated
-    #[arg(long, value_name = "MULTIADDR")]
-    pub listen: Vec<String>,
-    /// Join the network through the peer at this address, also at later starts; can be repeated
-    #[arg(long, value_name = "MULTIADDR")]
-    pub bootstrap: Vec<String>,
-    /// The network to join; fails if the data folder has met peers in another one
-    #[arg(long, value_name = "NAME")]
-    pub network: Option<String>,
-    /// Do not look for peers on the local network
-    #[arg(long)]
-    pub no_mdns: bool,
-    /// Run the tasks of others at normal priority, because this device has nothing else to do
-    #[arg(long)]
-    pub dedicated: bool,
-    /// For tests: return wrong results; one of wrong, sleeper:N, clique:NAME, sometimes:P%,
-    /// model:BLOB, edit:OLD=NEW
-    #[arg(long, hide = true, value_name = "KIND",
-        num_args = 0..=1, default_missing_value = "wrong")]
-    pub sabotage: Option<Sabotage>,
-    /// Stop when standard input ends, so that a child never outlives the process that started it
-    #[arg(long, hide = true)]
-    pub until_stdin_ends: bool,
 }
 
 /// `peers`

@@ -22,7 +22,6 @@ mod doctor;
 mod earnings;
 mod edge;
 mod exec;
-mod exit;
 mod explain;
 mod fleet;
 mod grants;
@@ -39,11 +38,9 @@ mod open;
 mod peers;
 mod programs;
 mod provide;
-mod proxy;
 mod receipts;
 mod reputation;
 mod restore;
-mod run;
 mod service;
 mod site;
 mod status;
@@ -57,12 +54,15 @@ mod upgrade;
 mod wallet;
 
 use crate::cli::{Cli, Command, Key, Upgrade};
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, peers::which_peer};
 use admission::Section;
 use clap::CommandFactory;
 use pocketmesh_api::ModelKind;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output, which_peer,
+};
+use pocketmesh_jobs::run;
 use std::path::Path;
 
 /// Runs the command given on the command line.
@@ -70,7 +70,14 @@ pub async fn dispatch(cli: Cli) -> Outcome {
     if let Command::Completions { shell } = cli.command {
         return completions(shell);
     }
-    let context = Context::new(cli.global)?;
+    let context = Context::new(
+        cli.global,
+        [
+            vec![&storage::StorageCommands as _],
+            crate::services::commands(),
+        ]
+        .concat(),
+    )?;
     if !matches!(cli.command, Command::Daemon(_)) {
         which_peer::load_names(&context).await;
     }
@@ -127,8 +134,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::Site(command) => site::dispatch(&context, command).await,
         Command::Edge(command) => edge::dispatch(&context, command).await,
-        Command::Proxy(args) => proxy::run(&context, *args).await,
-        Command::Exit(command) => exit::dispatch(&context, command).await,
+        Command::OfService(command) => command.run(&context).await,
         Command::Study(command) => study::dispatch(&context, command).await,
         Command::Data(command) => data::dispatch(&context, command).await,
         Command::Earnings => earnings::show(&context).await,

@@ -1,7 +1,4 @@
-//! This device, as several commands change or describe it: its settings, its data for studies, how
-//! others reach it, and whether its sandbox is sealed.
+//! This device, as several commands describe it.
 
 pub mod private_data;
 pub mod reach;
-pub mod settings;
-pub mod unsealed;

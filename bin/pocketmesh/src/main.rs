@@ -10,27 +10,19 @@
 //! | module | contents |
 //! | --- | --- |
 //! | `commands` | what each command does |
-//! | `job`, `peers`, `device` | what commands share about jobs, other peers and this device |
-//! | `ui` | progress, questions and reports |
-//! | `context` | the global flags, resolved: the data folder and its daemon |
+//! | `peers`, `device`, `system` | local meshes; how others reach this device; the start at boot |
 //! | `cli` | the arguments, their help, and errors in them |
-//! | `output`, `system` | standard output and error; files, signals and the start at boot |
-//! | `outcome` | exit codes, and the error that ends a command |
-//! | `format` | values as people read and type them |
+//! | `services` | the one list of services |
 
 mod cli;
 mod commands;
-mod context;
 mod device;
-mod format;
-mod job;
-mod outcome;
-mod output;
 mod peers;
+mod services;
 mod system;
-mod ui;
 
 use cli::{Cli, Command, usage};
+use pocketmesh_cli::outcome;
 use pocketmesh_node::native::{INIT_COMMAND, init_main};
 use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
@@ -56,6 +48,7 @@ fn main() -> ExitCode {
         _ => {}
     }
     survive_forbidden_calls();
+    services::register();
     let cli = match Cli::of_process() {
         Ok(cli) => cli,
         Err(error) => return usage::show(&error),

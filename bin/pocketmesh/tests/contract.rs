@@ -14,14 +14,19 @@ use crate::{
     rig::Testnet,
     scenes,
 };
-use pocketmesh_node::ServiceKind;
+use pocketmesh_home::services::ServiceData;
 use std::thread;
 
-fn broken_duties(service: ServiceKind) -> Vec<String> {
+fn all_services() -> &'static [ServiceData] {
+    crate::harness::services::register();
+    pocketmesh_home::services::all()
+}
+
+fn broken_duties(service: ServiceData) -> Vec<String> {
     let check = || -> Checked<Vec<String>> {
         let pair = &Pair::new()?;
         let unused = duties::Backup::make(&pair.provider, "unused")?;
-        let scene = &*scenes::start(service, pair)?;
+        let scene = &*scenes::start(service.name, pair)?;
         Ok(duties::Duties {
             service,
             pair,
@@ -32,7 +37,7 @@ fn broken_duties(service: ServiceKind) -> Vec<String> {
     let broken = check().unwrap_or_else(|why| vec![format!("setup: {why}")]);
     broken
         .iter()
-        .map(|duty| format!("{service:?}: {duty}"))
+        .map(|duty| format!("{}: {duty}", service.name))
         .collect()
 }
 
@@ -41,7 +46,7 @@ fn every_service_keeps_the_five_duties() {
     // Its fourteen daemons would starve the meshes beside it.
     let _alone = Testnet::alone();
     let threads = Vec::from_iter(
-        ServiceKind::ALL
+        all_services()
             .iter()
             .map(|&service| thread::spawn(move || broken_duties(service))),
     );
@@ -57,8 +62,8 @@ fn every_service_keeps_the_five_duties() {
 fn status_and_grants_show_every_service_in_use() -> Checked {
     let _turn = Testnet::turn();
     let pair = Pair::new()?;
-    for &service in ServiceKind::ALL.iter() {
-        scenes::start(service, &pair)?;
+    for &service in all_services() {
+        scenes::start(service.name, &pair)?;
     }
     // Relayed bytes are counted only now and then.
     for device in pair.devices() {

@@ -4,8 +4,8 @@
 //! a name. So it cannot change the meaning of a command line that works, and the help lists each
 //! command once.
 
-use super::Global;
 use clap::{Args, Command};
+use pocketmesh_cli::args::Global;
 use std::ffi::OsString;
 
 const LIST: &[&str] = &["list", "ls", "members"];

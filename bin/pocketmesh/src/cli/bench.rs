@@ -1,8 +1,8 @@
 //! `bench` and `bench compare`, as clap parses them.
 
-use super::path;
 use clap::{Args, Subcommand, value_parser};
 use pocketmesh_bench::{Sizes, Work};
+use pocketmesh_cli::args::path;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The arguments of `blob`.
 
-use super::path;
 use clap::Subcommand;
+use pocketmesh_cli::args::path;
 use pocketmesh_types::PeerId;
 use std::path::PathBuf;
 

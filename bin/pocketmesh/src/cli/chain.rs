@@ -1,8 +1,8 @@
 //! The commands that only a binary with the feature `chain` has. specs/guides/tokens.md.
 
-use crate::format::quantity;
 use clap::{Args, Subcommand};
 use pocketmesh_chain::{Address, Tokens};
+use pocketmesh_cli::format::quantity;
 use pocketmesh_types::PeerId;
 use std::time::Duration;
 

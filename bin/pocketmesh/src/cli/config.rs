@@ -1,7 +1,7 @@
 //! The arguments of `config` and `key`: the settings and the identity of a peer.
 
-use super::path;
 use clap::Subcommand;
+use pocketmesh_cli::args::path;
 use std::path::PathBuf;
 
 /// `config`

@@ -1,7 +1,7 @@
 //! The arguments of `wallet`, `receipts` and `ledger`: who owes whom, and what was paid.
 
-use super::path;
 use clap::{Args, Subcommand};
+use pocketmesh_cli::args::path;
 use std::path::PathBuf;
 
 /// `wallet`

@@ -1,8 +1,8 @@
 //! The arguments of `exec`, as clap parses them.
 
-use super::Task;
-use super::path;
 use clap::Args;
+use pocketmesh_cli::args::path;
+use pocketmesh_jobs::args::Task;
 use std::path::PathBuf;
 
 /// `exec`

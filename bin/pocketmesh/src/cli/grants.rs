@@ -1,9 +1,9 @@
 //! The arguments of `grants`, `trust`, `lend` and `custody`, and those with which a job uses trust.
 
-use super::path;
-use crate::format::quantity;
 use clap::{Args, Subcommand};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::args::Grantees;
+use pocketmesh_cli::{args::path, format::quantity};
+use pocketmesh_home::Size;
 use pocketmesh_types::Credits;
 use std::{path::PathBuf, time::Duration};
 
@@ -27,29 +27,6 @@ pub enum GrantsCommand {
         #[arg(value_name = "NAME")]
         name: String,
     },
-}
-
-/// The devices that `trust`, `lend` or `custody` concerns.
-#[derive(Debug, Args)]
-pub struct Grantees {
-    /// An owner (meaning all their current devices), OWNER/DEVICE, or a peer id
-    #[arg(value_name = "NAME", group = "devices")]
-    pub names: Vec<String>,
-    /// All present members of your closed mesh; with --remove, all devices on the list
-    #[arg(long, group = "devices")]
-    pub all: bool,
-    /// Revoke the grant, and end running tasks
-    #[arg(long, requires = "devices")]
-    pub remove: bool,
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    pub yes: bool,
-}
-
-impl Grantees {
-    pub fn is_empty(&self) -> bool {
-        self.names.is_empty() && !self.all
-    }
 }
 
 /// What `lend` adds to the system's programs.
@@ -93,17 +70,4 @@ pub struct Custody {
     /// Withdraw your own consent to a custodian
     #[arg(long, value_name = "NAME", conflicts_with = "devices")]
     pub forget: Option<String>,
-}
-
-/// How a job deals with the devices that its owner trusts.
-#[derive(Debug, Clone, Copy, Args)]
-pub struct TrustedWorkers {
-    /// Use only this device, its fleet, and the devices that `pocketmesh trust` lists
-    #[arg(long, conflicts_with_all = ["fleet_only", "no_fleet_only"])]
-    pub trusted_only: bool,
-    /// Check the results of trusted devices like those of strangers
-    ///
-    /// --check, two or more replicas, and audits other than the default ones imply this.
-    #[arg(long)]
-    pub check_trusted: bool,
 }

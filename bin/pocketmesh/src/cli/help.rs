@@ -1,7 +1,7 @@
 //! The parts of the help that clap cannot write: the groups of commands, and the examples.
 
-use crate::format::fold;
 use clap::Command;
+use pocketmesh_cli::format::fold;
 use std::{ffi::OsString, io};
 
 /// A title, and the names of its commands.

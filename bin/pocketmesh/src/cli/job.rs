@@ -1,9 +1,8 @@
 //! The commands for submitted jobs, as clap parses them.
 
-use super::path;
-use super::{Layout, Privacy, Submitting, Task};
-use crate::format::quantity;
 use clap::{Args, Subcommand};
+use pocketmesh_cli::{args::path, format::quantity};
+use pocketmesh_jobs::args::{Layout, Privacy, Submitting, Task};
 use pocketmesh_types::{Credits, JobId};
 use std::path::PathBuf;
 
@@ -218,9 +217,9 @@ pub struct Rerun {
     #[command(flatten)]
     pub privacy: Privacy,
     #[command(flatten)]
-    pub trusted: super::TrustedWorkers,
+    pub trusted: pocketmesh_jobs::args::TrustedWorkers,
     #[command(flatten)]
     pub task: Task,
     #[command(flatten)]
-    pub command: super::NativeRerun,
+    pub command: pocketmesh_jobs::args::NativeRerun,
 }

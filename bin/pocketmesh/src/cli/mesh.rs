@@ -1,8 +1,8 @@
 //! The arguments of `invite`, `join` and `mesh`.
 
-use crate::format::quantity;
 use clap::{Args, Subcommand};
-use pocketmesh_node::home::{Profile, address::outer_ip};
+use pocketmesh_cli::format::quantity;
+use pocketmesh_home::{Profile, address::outer_ip};
 use std::{net::Ipv4Addr, time::Duration};
 
 /// `invite`

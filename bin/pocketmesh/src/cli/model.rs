@@ -1,8 +1,9 @@
 //! The commands for AI models, as clap parses them.
 
-use super::{Privacy, Run, path};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use pocketmesh_cli::args::path;
+use pocketmesh_jobs::args::{Privacy, Run};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;

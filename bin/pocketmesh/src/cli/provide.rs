@@ -1,7 +1,7 @@
 //! The arguments of `provide`: when this device works for others.
 
-use crate::format::quantity;
 use clap::{Args, Subcommand};
+use pocketmesh_cli::format::quantity;
 use std::time::Duration;
 
 /// `provide`

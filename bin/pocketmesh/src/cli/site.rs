@@ -1,7 +1,7 @@
 //! The arguments of `site` and `edge`.
 
-use super::path;
 use clap::{Args, Subcommand, value_parser};
+use pocketmesh_cli::args::path;
 use pocketmesh_types::{
     factors::Requirements,
     limits,

@@ -1,8 +1,7 @@
 //! The arguments of `storage` and `keep`.
 
-use super::path;
-use crate::{format::quantity, system::wait};
 use clap::{Args, Subcommand};
+use pocketmesh_cli::{args::path, format::quantity, system::wait};
 use pocketmesh_types::{UnixTime, factors::Requirements, size::Size};
 use std::{path::PathBuf, time::Duration};
 

@@ -1,7 +1,7 @@
 //! The arguments of `data` and `study`.
 
-use super::path;
 use clap::{Args, Subcommand};
+use pocketmesh_cli::args::path;
 use pocketmesh_node::study::{
     table::{Decimal, Mapping},
     terms::Epsilon,

@@ -1,7 +1,7 @@
 //! The commands that run a mesh on this machine, as clap parses them.
 
-use super::path;
 use clap::{Args, Subcommand};
+use pocketmesh_cli::args::path;
 use std::path::PathBuf;
 
 /// `testnet`

@@ -1,11 +1,12 @@
 //! Reports errors in the command line itself: one line, like every other error.
 
 use crate::cli::{Cli, aliases, hints};
-use crate::outcome::{Error, Exit};
 use clap::CommandFactory;
 use clap::error::{ContextKind, ErrorKind};
-use std::error::Error as _;
-use std::num::ParseIntError;
+use pocketmesh_cli::{
+    args::why_invalid,
+    outcome::{Error, Exit},
+};
 use std::process::ExitCode;
 
 /// What only a binary with the feature `chain` has, with the command that it follows.
@@ -178,17 +179,6 @@ fn lacks_chain(word: &str) -> String {
         "`{word}` is about tokens, and this binary lacks the feature `chain`: install a package of \
          a release, or build with `--features chain`"
     )
-}
-
-/// Says what to write in the place of a value that the parser has refused.
-pub fn why_invalid(error: &clap::Error) -> String {
-    let choices = error.get(ContextKind::ValidValue).map(ToString::to_string);
-    match (error.source(), choices) {
-        (Some(why), _) if why.is::<ParseIntError>() => "write a whole number".into(),
-        (Some(why), _) => why.to_string(),
-        (None, Some(choices)) if !choices.is_empty() => format!("write one of {choices}"),
-        (None, _) => "write a value that is not empty".into(),
-    }
 }
 
 /// Whether the arguments look like `run -- Rscript`.

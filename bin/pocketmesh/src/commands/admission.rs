@@ -3,16 +3,18 @@
 pub mod consequences;
 
 use crate::cli::Admission;
-use crate::context::Context;
-use crate::format::names;
-use crate::job::program::Program;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use crate::peers::{grants, which_peer};
 use pocketmesh_api::{
     ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,
 };
-use pocketmesh_node::home::{Home, List};
+use pocketmesh_cli::{
+    context::Context,
+    format::names,
+    grants,
+    outcome::{Error, Exit, Outcome},
+    output, which_peer,
+};
+use pocketmesh_home::{Home, List};
+use pocketmesh_jobs::program::Program;
 use pocketmesh_types::{BlobId, PeerId};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -94,7 +96,7 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
         context.note(meaning(section, list));
     }
     if section == Section::Allow && !named_peers.is_empty() {
-        super::keep::warn_if_restricted(context, &home);
+        context.warn_of_settings(&home);
     }
     if let (Section::Deny, Admission::Add { .. }) = (section, command) {
         for peer in named_peers {

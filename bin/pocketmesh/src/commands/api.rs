@@ -1,9 +1,11 @@
 //! `api`: tells the clients of OpenAI, Anthropic and Ollama how to reach the daemon.
 
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use pocketmesh_api::peer::LIST_PEERS;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
 use pocketmesh_node::loopback::{
     API_TOKEN, MODELS_TOKEN, MODELS_URL, TOLD_MODELS_PORT, TOLD_PORT, URL,
 };

@@ -1,18 +1,17 @@
 //! `backup DIR`: a copy of the data folder, with or without a running daemon.
 
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::system::fresh_folder::FreshFolder;
-use crate::ui::activity::Activity;
-use crate::{
-    format::{quantity, terminal},
-    output,
-    system::wait,
-};
 use futures::FutureExt;
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal},
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::{fresh_folder::FreshFolder, wait},
+    ui::activity::Activity,
+};
+use pocketmesh_home::Size;
 use pocketmesh_io::{files::sync_all_of, spawn_blocking};
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
-use pocketmesh_node::home::Size;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::fs::{self, Permissions};

@@ -2,13 +2,16 @@
 
 use super::testnet::{MEET_WITHIN, NEIGHBOURS_ENOUGH};
 use crate::cli::{self, BenchCommand, Cheats, Compare, Load};
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::outcome::{Error, Exit, Outcome};
 use crate::peers::mesh::{Child, Mesh, Plan};
-use crate::{output, system::wait};
 use pocketmesh_bench::compare::{Row, Series, policies, run_script};
 use pocketmesh_bench::{Bench, LOG_FILTER, Policy, Work};
+use pocketmesh_cli::{
+    context::Context,
+    format::table::Table,
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+};
 use serde_json::{Value, json};
 
 /// Runs a benchmark or a comparison. An interruption stops the daemons and removes their folders.

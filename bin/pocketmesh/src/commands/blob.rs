@@ -5,18 +5,21 @@ mod get;
 mod target;
 
 use crate::cli::Blob;
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::job::sources::{Source, checks};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output};
 use bar::Bar;
-use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
-use pocketmesh_api::status::GET_STATUS;
-use pocketmesh_api::{Client, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs};
-use pocketmesh_node::home::Size;
-use pocketmesh_node::reasons;
+use pocketmesh_api::{
+    Client, CollectBlobs, CollectedBlobs, HeldBlob, HeldBlobs,
+    held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB},
+    reason,
+    status::GET_STATUS,
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, table::Table, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Size;
+use pocketmesh_jobs::sources::{Source, checks};
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
@@ -65,7 +68,7 @@ pub async fn dispatch(context: &Context, command: Blob) -> Outcome {
             collected(context, &freed)?;
             if check {
                 for finding in client.call(GET_STATUS, ()).await?.damage {
-                    context.note(reasons::line(&finding));
+                    context.note(reason::line(&finding));
                 }
             }
         }

@@ -4,12 +4,14 @@
 //! configuration file is edited.
 
 use crate::cli::Bootstrap;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, LIST_BOOTSTRAP, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{self as api, ClientError, Connect};
-use pocketmesh_node::home::address;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::address;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Bootstrap) -> Outcome {
@@ -33,7 +35,7 @@ pub async fn dispatch(context: &Context, command: Bootstrap) -> Outcome {
         let shown: Vec<_> = list
             .addresses
             .iter()
-            .map(|address| crate::format::terminal::one_line(address))
+            .map(|address| pocketmesh_cli::format::terminal::one_line(address))
             .collect();
         output::text(shown.join("\n"))?;
     }

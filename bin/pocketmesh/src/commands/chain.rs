@@ -8,13 +8,16 @@ pub mod testnet;
 pub mod wallet;
 
 use crate::cli::chain::{Chain, Command, Economy, Price};
-use crate::context::{Context, on_disk};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::activity::Activity;
-use crate::{format::quantity, output};
 use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::Folder;
 use pocketmesh_chain::wallet::{Action, Wallet, WalletError};
+use pocketmesh_cli::{
+    context::{Context, on_disk},
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
 use pocketmesh_types::UnixTime;
 use serde::Serialize;
 use std::time::Duration;

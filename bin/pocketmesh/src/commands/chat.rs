@@ -2,20 +2,24 @@
 
 mod waiting;
 
-use super::run::{STAYS_WITHOUT_MESH, row};
 use super::{infer, model::shared};
-use crate::cli::{Chat, Privacy, RunOptions};
-use crate::context::Context;
-use crate::format::spending::if_priced;
-use crate::format::terminal::one_line;
-use crate::job::sources::Source;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::activity::Activity;
-use crate::{format::quantity, output};
+use crate::cli::{Chat, RunOptions};
 use futures::TryStreamExt;
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts, sharing::Target};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, spending::if_priced, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_jobs::{
+    args::Privacy,
+    run::{STAYS_WITHOUT_MESH, row},
+    sources::Source,
+};
 use pocketmesh_openai::{
     ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role, ThinkingSwitch,
 };
@@ -34,7 +38,7 @@ const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctr
 
 /// Answers one message, or each line of standard input.
 pub async fn run(context: &Context, args: Chat) -> Outcome {
-    super::daemon::offer(context).await?;
+    pocketmesh_cli::background::offer(context).await?;
     let name = args.model.unwrap_or_default();
     let model = shared::target(context, &name, ModelKind::Generate).await?;
     let system = args.system.map(|text| Message::new(Role::System, text));

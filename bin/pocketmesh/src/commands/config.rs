@@ -4,12 +4,14 @@
 //! configuration file is edited.
 
 use crate::cli::Config;
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use pocketmesh_api::{ChangeSetting, ClientError, Setting, config::CHANGE_SETTING};
-use pocketmesh_node::home::{EditError, Home};
+use pocketmesh_cli::{
+    context::Context,
+    format::terminal::one_line,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::{EditError, Home};
 use std::process::Command;
 
 /// Runs one of the commands.
@@ -73,7 +75,7 @@ async fn change(context: &Context, key: String, value: Option<String>) -> Result
         Err(error) => return Err(error.into()),
     }
     if ["provide.private", "allow.requesters", "keep.space"].contains(&key.as_str()) {
-        super::keep::warn_if_restricted(context, &context.home()?);
+        context.warn_of_settings(&context.home()?);
     }
     let setting = find(context, key)?;
     if context.json {

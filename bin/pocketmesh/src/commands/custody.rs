@@ -1,17 +1,24 @@
 //! `custody`: whose jobs this device runs while they are away, and who would run its own.
 
-use crate::cli::{Custody, Grantees};
-use crate::context::Context;
-use crate::format::quantity::{nano_roughly, utc};
-use crate::format::table::Table;
-use crate::job::custody::{describe, offers};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::peers::grants::{self, Devices, names_of, unusable};
-use crate::ui::report::report;
-use crate::{output, ui::question};
+use crate::cli::Custody;
 use pocketmesh_api::custody::Terms;
-use pocketmesh_node::grants::{Grant, Kind, Row};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{
+    args::Grantees,
+    context::Context,
+    format::{
+        quantity::{nano_roughly, utc},
+        table::Table,
+    },
+    grants::{self, Devices, names_of, unusable},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{question, report::report},
+};
+use pocketmesh_home::{
+    Size,
+    grants::{Grant, Kind, Row},
+};
+use pocketmesh_jobs::custody::{describe, offers};
 use serde_json::json;
 
 /// The name of the row that this device has for all peers without a row of their own.

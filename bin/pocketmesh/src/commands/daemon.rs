@@ -1,23 +1,26 @@
 //! `daemon` and `stop`.
 
-mod background;
 mod folder;
 mod invitation;
 
-pub use background::{offer, start};
 pub use folder::Folder;
 
-use crate::cli::Daemon;
-use crate::context::Context;
+use crate::device::reach;
 use crate::device::reach::OFFLINE;
-use crate::format::terminal::EscapedFields;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{device::reach, output, system::wait};
-use pocketmesh_api::status::STOP_DAEMON;
+use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
+use pocketmesh_cli::{
+    args::Daemon,
+    background::{self, note_if_private},
+    context::Context,
+    format::terminal::EscapedFields,
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+};
+use pocketmesh_home::{Home, address};
 use pocketmesh_io::spawn;
-use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
-use pocketmesh_node::{Home, LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
+use pocketmesh_node::{LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -46,10 +49,10 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .chain(&args.bootstrap)
         .try_for_each(|text| address::check(text))?;
     if args.detach {
-        return background::detach(context, &args).await;
+        return detach(context, &args).await;
     }
     if args.background {
-        background::enter();
+        leave_terminal();
     }
     let mut folder = Folder::open(context, args.network.as_deref()).await?;
     if args.private {
@@ -78,6 +81,7 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         mdns,
         dedicated: args.dedicated,
         wrap_executor,
+        services: crate::services::declarations(),
         #[cfg(feature = "chain")]
         chain: Some(super::chain::plugin::new(&context.dir)),
         #[cfg(not(feature = "chain"))]
@@ -122,16 +126,25 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         .map_err(|error| explain(context, &error))
 }
 
-/// The setting outlasts the command that made it, so every start recalls it.
-fn note_if_private(context: &Context, home: &Home) {
-    if home.config().provide.private {
-        context.note(format!(
-            "this device works only for you and your fleet; to share it, run `{} config set \
-             provide.private false`",
-            context.program
-        ));
-        super::keep::warn_if_restricted(context, home);
-    }
+/// Starts a daemon, and returns when it answers.
+async fn detach(context: &Context, args: &Daemon) -> Outcome {
+    background::start(context, args).await?;
+    let status = context.client().call(GET_STATUS, ()).await?;
+    let ready = Ready {
+        peer: status.peer,
+        addresses: status.addresses,
+        socket: Home::socket_of(&context.dir),
+        is_offline: status.rules.offline,
+    };
+    announce(context, &context.home()?, &ready);
+    Ok(Exit::Complete)
+}
+
+/// Frees this daemon from the terminal of the command that has started it.
+fn leave_terminal() {
+    // This fails after a restart in place, when the session is already its own.
+    let _ = rustix::process::setsid();
+    std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
 }
 
 /// Adds a next step to the errors that name none.
@@ -204,7 +217,7 @@ fn announce(context: &Context, home: &Home, ready: &Ready) {
     } else if ready.is_offline {
         output::page(format!("peer {}\n{OFFLINE}", ready.peer))
     } else {
-        let join = match pocketmesh_node::home::mesh::pass_in(home.dir()) {
+        let join = match pocketmesh_home::mesh::pass_in(home.dir()) {
             Ok(None) => invitation::lines(home.config(), &ready.addresses),
             _ => Some(
                 "the mesh is closed: others join with a string from `pocketmesh invite`".into(),

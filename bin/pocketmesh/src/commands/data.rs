@@ -2,8 +2,11 @@
 
 use crate::{
     cli::study::{AddData, Data},
-    context::Context,
     device::private_data::{enforce, epsilon, unwritable, work},
+};
+use pocketmesh_api::study::{DataSet, GET_STUDIES};
+use pocketmesh_cli::{
+    context::Context,
     format::{
         quantity::{self, count},
         table::{self, Table},
@@ -12,7 +15,6 @@ use crate::{
     outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_api::study::{DataSet, GET_STUDIES};
 use pocketmesh_node::study::{
     folder::{Addition, Entry, StudyFolder},
     table::{Survey, Table as Rows},

@@ -9,22 +9,23 @@ mod picture;
 mod story;
 mod timeline;
 
-use super::run::progress::Progress;
-use super::{receipts, run::state_text};
+use super::receipts;
 use crate::cli::Demo;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
 use crate::peers::mesh::{Child, Mesh, Plan};
-use crate::system::wait;
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Builtin, Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted,
 };
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_bench::mandelbrot::{self, HEIGHT, TILES, WIDTH};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    system::wait,
+};
+use pocketmesh_home::{Home, Sandbox};
 use pocketmesh_io::{Spawned, spawn_blocking};
-use pocketmesh_node::Home;
-use pocketmesh_node::home::Sandbox;
+use pocketmesh_jobs::run::{progress::Progress, state_text};
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};
 use pocketmesh_types::{Auditors, PeerId, Policy, Target};
 use std::path::Path;

@@ -14,17 +14,24 @@ use super::{
     provide::sentence,
     status::{DOUBLE, services, wrong_clock},
 };
-use crate::context::Context;
-use crate::outcome::{Exit, Outcome};
-use crate::{format::quantity, output};
 use finding::{Finding, Verdict};
 use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
     storage::SafetyState,
 };
-use pocketmesh_node::grants::{Kind, Table, can_lend};
-use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Exit, Outcome},
+    output,
+};
+use pocketmesh_home::{
+    Home, OpenError,
+    grants::{Kind, Table},
+};
+use pocketmesh_node::grants::can_lend;
+use pocketmesh_node::{lost_journals, native, reasons};
 use serde::Serialize;
 
 /// The subject of findings about the contents of the data folder.
@@ -89,9 +96,7 @@ fn conclusion(findings: &[Finding]) -> String {
             .filter(move |finding| finding.verdict == verdict)
     };
     if let Some(failure) = with(Verdict::Fails).next() {
-        let is_service = ServiceKind::ALL
-            .map(ServiceKind::name)
-            .contains(&failure.what);
+        let is_service = service_names().any(|name| name == failure.what);
         let verdict = match failure.what {
             DATA => "a file is damaged",
             _ if is_service => "a service fails",
@@ -217,9 +222,14 @@ async fn fresh_status(context: &Context) -> Result<Status, ClientError> {
     context.client().call(GET_STATUS, ()).await
 }
 
+fn service_names() -> impl Iterator<Item = &'static str> {
+    pocketmesh_home::services::all()
+        .iter()
+        .map(|service| service.name)
+}
+
 fn problem(problem: &ServiceProblem) -> Finding {
-    let services = ServiceKind::ALL.into_iter().map(ServiceKind::name);
-    let mut names = services.chain(["computing", "members"]);
+    let mut names = service_names().chain(["computing", "members"]);
     let what = names
         .find(|name| *name == problem.service)
         .unwrap_or("service");

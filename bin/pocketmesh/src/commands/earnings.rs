@@ -1,7 +1,8 @@
 //! `earnings`: what this device has given, and what its credit means.
 
 use super::support::gift_tables;
-use crate::{
+use pocketmesh_api::earnings::{Earnings, GET_EARNINGS, Quantity};
+use pocketmesh_cli::{
     context::Context,
     format::{
         quantity::{self, day, nano},
@@ -13,7 +14,6 @@ use crate::{
     output,
     ui::activity::Activity,
 };
-use pocketmesh_api::earnings::{Earnings, GET_EARNINGS, Quantity};
 use pocketmesh_types::Service;
 
 pub async fn show(context: &Context) -> Outcome {

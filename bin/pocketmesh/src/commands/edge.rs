@@ -1,21 +1,20 @@
 //! `edge`: this device as a public server of others' sites.
 
 use super::site;
-use crate::{
-    cli::site::{Edge, Enable, name_in},
+use crate::cli::site::{Edge, Enable, name_in};
+use pocketmesh_api::{
+    reason,
+    site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite},
+};
+use pocketmesh_cli::{
     context::Context,
-    device::settings,
     format::{quantity, spending, terminal::one_line},
     outcome::{Error, Exit, Outcome},
-    output,
+    output, settings,
     ui::{
         question::confirm,
         report::{findings, report},
     },
-};
-use pocketmesh_api::{
-    reason,
-    site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite},
 };
 use pocketmesh_node::EdgeSettings;
 use pocketmesh_types::{
@@ -79,7 +78,11 @@ async fn change(context: &Context, settings: Value, done: &str) -> Outcome {
 }
 
 async fn enable(context: &Context, args: Enable) -> Outcome {
-    let before = context.home()?.config().edge.clone();
+    let before = context
+        .home()?
+        .config()
+        .table::<pocketmesh_node::EdgeSettings>()
+        .clone();
     let mut edge = before.clone();
     edge.public = args.public.or(edge.public);
     edge.domain = args.domain.or(edge.domain);
@@ -212,7 +215,11 @@ fn check_certificate(edge: &EdgeSettings) -> Result<(), Error> {
 
 async fn admit(context: &Context, what: &str, is_allowed: bool, domains: Vec<Domain>) -> Outcome {
     let _lock = context.lock_settings();
-    let mut edge = context.home()?.config().edge.clone();
+    let mut edge = context
+        .home()?
+        .config()
+        .table::<pocketmesh_node::EdgeSettings>()
+        .clone();
     if let Ok(file) = what.trim().trim_matches('"').parse::<BlobId>() {
         edge.denied_files.remove(&file);
         edge.denied_files.extend((!is_allowed).then_some(file));

@@ -5,22 +5,25 @@ mod account;
 pub mod repeat;
 
 use crate::cli::Exec;
-use crate::commands::run::paths::Paths;
-use crate::context::Context;
-use crate::job::inputs::{InputArgs, Inputs};
-use crate::job::origins;
-use crate::job::program::Program;
-use crate::job::script::{Packages, Script};
-use crate::job::sources::{Source, checks::TASK_INPUT};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::system::fresh_folder::FreshFolder;
-use crate::ui::activity::{Activity, Preparing};
-use crate::{output, system::whole_file};
 use account::Account;
 use futures::StreamExt;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::{fresh_folder::FreshFolder, whole_file},
+    ui::activity::{Activity, Preparing},
+};
+use pocketmesh_home::{Home, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::Home;
-use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
+use pocketmesh_jobs::{
+    inputs::{InputArgs, Inputs},
+    origins,
+    program::Program,
+    run::paths::Paths,
+    script::{Packages, Script},
+    sources::{Source, checks::TASK_INPUT},
+};
 use pocketmesh_node::local::{
     self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
 };
@@ -195,7 +198,7 @@ async fn task(args: &Exec) -> Result<(LocalTask, OwnerFolder), Error> {
     if let Some(script) = &program.script {
         script.invoke(&mut words, &mut env);
     }
-    let read = |file: &crate::job::input_files::InputFile| {
+    let read = |file: &pocketmesh_jobs::input_files::InputFile| {
         let bytes = file.read()?;
         Ok(LocalFile {
             path: file.place.clone(),

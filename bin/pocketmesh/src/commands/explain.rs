@@ -1,11 +1,13 @@
 //! `job explain`: why each neighbour works for a job, or does not.
 
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::outcome::{Exit, Outcome};
-use crate::output;
-use crate::ui::activity::Activity;
 use pocketmesh_api::{Explanation, Neighbours, why::EXPLAIN_JOB};
+use pocketmesh_cli::{
+    context::Context,
+    format::terminal::one_line,
+    outcome::{Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
 use pocketmesh_node::reasons::EXPLAIN;
 use pocketmesh_types::PeerId;
 

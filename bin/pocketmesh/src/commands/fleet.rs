@@ -1,13 +1,15 @@
 //! `fleet`: the devices of one owner, which trust each other.
 
 use crate::cli::Fleet;
-use crate::context::Context;
-use crate::format::table::{self, Table};
-use crate::outcome::{Exit, Outcome};
-use crate::ui::activity::Activity;
-use crate::{output, ui::qr};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{self as api, FleetChange, InviteDevice};
+use pocketmesh_cli::{
+    context::Context,
+    format::table::{self, Table},
+    outcome::{Exit, Outcome},
+    output,
+    ui::{activity::Activity, qr},
+};
 use pocketmesh_types::limits::FLEET_INVITATION_LIFE;
 
 /// Runs one of the commands.

@@ -1,19 +1,19 @@
 //! `grants`: who may do what on this device, and how to revoke it.
 
-use crate::{
-    cli::GrantsCommand,
-    context::Context,
-    format::{names, table::Table, terminal::one_line},
-    outcome::{Error, Exit, Outcome},
-    output,
-    peers::grants::matching,
-};
+use crate::cli::GrantsCommand;
 use pocketmesh_api::{
     Grant, NativeDevice,
     grant::{CHANGE_GRANT, DeviceGrant, GET_GRANT_TABLE, GrantChange, GrantState, LIST_GRANTS},
     native::GET_NATIVE,
 };
-use pocketmesh_node::grants::Kind;
+use pocketmesh_cli::{
+    context::Context,
+    format::{names, table::Table, terminal::one_line},
+    grants::matching,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::grants::Kind;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Option<GrantsCommand>) -> Outcome {

@@ -1,12 +1,14 @@
 //! `init`, `key`, `id` and `version`, which need no daemon.
 
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{device::unsealed, output};
-use pocketmesh_node::home::{
-    Config, InitOptions, KeyError, OpenError, Profile, Setting, Size, confirm_network,
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output, unsealed,
 };
-use pocketmesh_node::{Home, lock_folder, open_in_network};
+use pocketmesh_home::{
+    Config, Home, InitOptions, KeyError, OpenError, Profile, Setting, Size, confirm_network,
+};
+use pocketmesh_node::{lock_folder, open_in_network};
 use pocketmesh_types::text::count;
 use serde_json::json;
 use std::path::Path;

@@ -12,22 +12,28 @@ mod tally;
 pub use lines::lines_of;
 pub use prompts::measure;
 
-use super::run::{self, row};
-use super::storage::jobs as stored;
-use crate::cli::{Infer, Run, RunOptions};
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::job::program::BUILTIN;
-use crate::job::sources::{self, Source, remote};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::activity::Activity;
-use crate::{format::quantity, job::job_files, output};
+use crate::cli::{Infer, RunOptions};
 use answers::Flaws;
 use clap::FromArgMatches;
 use items::{Items, Reading};
 use pocketmesh_api::model::{MODEL_PATH, Plan};
 use pocketmesh_api::result::GET_STDOUT;
 use pocketmesh_api::{ModelKind, ResultScope, Split, sharing::Target};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
+use pocketmesh_jobs::{
+    args::Run,
+    job_files,
+    program::BUILTIN,
+    run::{self, row},
+    sources::{self, Source, remote},
+    staged,
+};
 use pocketmesh_types::{JobId, text::quoted};
 use serde_json::json;
 use std::ffi::OsString;
@@ -112,7 +118,7 @@ pub async fn run(
             "{file:?} names a file: read that with -i, or pipe this text to `-i -`"
         )));
     }
-    super::daemon::offer(context).await?;
+    pocketmesh_cli::background::offer(context).await?;
     let client = context.client();
     let name = args.model.as_deref().unwrap_or_default();
     let target = super::model::shared::target(context, name, kind).await?;
@@ -182,7 +188,7 @@ async fn run_items(
     let mut folder = run
         .output
         .clone()
-        .filter(|it| stored::output(context, it).is_none());
+        .filter(|it| staged::output(context, it).is_none());
     let array = npy::divert(&mut folder, is_binary)?;
     if array.is_some() {
         run.output.clone_from(&folder);

@@ -9,26 +9,28 @@ mod steps;
 pub mod story;
 mod submit;
 
-use super::run::{self, Wanted, forecast, state_name, state_text};
-use crate::cli::{Job, Layout};
-use crate::commands::storage::jobs::with_output;
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::job::custody;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{
-    format::{quantity, spending},
-    job::summary::{gain, trust},
-    job::{failed, job_files, retracted},
+use crate::cli::Job;
+use pocketmesh_api::{
+    JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow,
+    job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB},
+    reason,
+    status::GET_STATUS,
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, spending, table::Table, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
     output,
     system::wait,
 };
-use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB};
-use pocketmesh_api::{
-    JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,
+use pocketmesh_home::Size;
+use pocketmesh_jobs::{
+    args::Layout,
+    custody, failed, job_files, retracted,
+    run::{self, Wanted, forecast, state_name, state_text},
+    staged::with_output,
+    summary::{gain, trust},
 };
-use pocketmesh_node::{home::Size, reasons};
 use pocketmesh_types::Native;
 use set_aside::Found;
 use std::path::Path;
@@ -155,7 +157,7 @@ async fn list(context: &Context, wide: bool) -> Outcome {
         let program = &context.program;
         context.note(format!("no jobs yet: `{program} run PROG.wasm` starts one"));
         for finding in context.client().call(GET_STATUS, ()).await?.damage {
-            context.note(one_line(&reasons::line(&finding)));
+            context.note(one_line(&reason::line(&finding)));
         }
     } else {
         output::page(jobs_table(&jobs, wide).to_string() + &steps)?;
@@ -426,7 +428,7 @@ fn description(detail: &JobDetail) -> String {
         text.extend(retracted::handed_out(retracted).map(|it| format!("warning     {it}\n")));
     }
     for finding in job.suspensions.iter().chain(&job.warnings) {
-        text += &format!("warning     {}\n", reasons::line(finding));
+        text += &format!("warning     {}\n", reason::line(finding));
     }
     if !detail.not_kept.is_empty() {
         let fields = one_line(&detail.not_kept.join(", "));

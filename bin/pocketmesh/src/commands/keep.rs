@@ -1,21 +1,20 @@
 //! `keep`: this device as a keeper of others' files.
 
-use crate::format::spending::{are_gifts, if_priced};
-use crate::{
-    cli::storage::Keep,
+use crate::cli::storage::Keep;
+use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
+use pocketmesh_cli::{
     context::Context,
-    device::settings,
     format::{
         quantity::{self, day},
+        spending::{are_gifts, if_priced},
         table::{self, Table},
     },
     outcome::{Error, Exit, Outcome},
-    output,
-    peers::which_peer,
+    output, settings,
     ui::report::{findings, report},
+    which_peer,
 };
-use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
-use pocketmesh_node::Home;
+use pocketmesh_home::Home;
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -23,7 +22,11 @@ use std::path::Path;
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
     let lock = context.lock_settings();
-    let mut keep = context.home()?.config().keep.clone();
+    let mut keep = context
+        .home()?
+        .config()
+        .table::<pocketmesh_node::Keep>()
+        .clone();
     let program = &context.program;
     match command {
         Keep::List => return list(context).await,
@@ -130,7 +133,7 @@ async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
 
 /// An owner who only wants to limit computing would otherwise end friends' backups unawares.
 pub fn warn_if_restricted(context: &Context, home: &Home) {
-    if let Some(finding) = home.config().keeping_restriction() {
+    if let Some(finding) = pocketmesh_node::keeping_restriction(home.config()) {
         context.note(format!("warning: {}: {}", finding.text, finding.remedy));
     }
 }
@@ -195,7 +198,9 @@ async fn list(context: &Context) -> Outcome {
     for rental in &keeping.rentals {
         let kind = match rental.price {
             0 => "fleet",
-            _ if rental.is_welcome && crate::format::names::of(&rental.client).is_some() => {
+            _ if rental.is_welcome
+                && pocketmesh_cli::format::names::of(&rental.client).is_some() =>
+            {
                 "member"
             }
             _ if rental.is_welcome => "friend",

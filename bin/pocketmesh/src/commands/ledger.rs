@@ -1,11 +1,14 @@
 //! `ledger`: audits or prints the journal of a data folder.
 
 use crate::cli::Ledger;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Home;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::Home;
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::audit::{self, AuditError, Report};
 use pocketmesh_node::wallet;

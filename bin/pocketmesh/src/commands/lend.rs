@@ -1,24 +1,26 @@
 //! `lend`: who may run native commands here, confined, and who lends to this device.
 
-use crate::cli::{Extras, Grantees};
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::peers::grants::{self, names_of, unusable};
-use crate::ui::report::report;
-use crate::{format::quantity, output, ui::question};
+use crate::cli::Extras;
 use pocketmesh_api::reason::trust::CANNOT_LEND;
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::trust::{GET_TRUST, Lender, LoanTerms, TrustStatus};
+use pocketmesh_cli::{
+    args::Grantees,
+    context::Context,
+    format::{quantity, table::Table, terminal::one_line},
+    grants::{self, names_of, unusable},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{question, report::report},
+};
+use pocketmesh_home::{
+    Home, Size,
+    grants::{Grant, Kind, Row},
+};
+use pocketmesh_node::grants::can_lend;
 use pocketmesh_node::native::{
     has_gpu,
     loans::{self, Loan},
-};
-use pocketmesh_node::{
-    Home,
-    grants::{Grant, Kind, Row, can_lend},
-    home::Size,
 };
 use pocketmesh_types::native::check_names;
 use serde_json::json;
@@ -111,8 +113,8 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
         let why = one_line(&status.provide.reason);
         output::note(format!("warning: no borrower's task runs now: {why}"));
     }
-    let me =
-        crate::format::names::of(&status.peer).map_or_else(|| status.peer.to_string(), Into::into);
+    let me = pocketmesh_cli::format::names::of(&status.peer)
+        .map_or_else(|| status.peer.to_string(), Into::into);
     let note = format!(
         "lent, until `{} lend --remove NAME`\nnext, on their side, if not done yet: `pocketmesh trust {me}`",
         context.program

@@ -15,13 +15,15 @@ pub use join::join;
 
 use crate::cli::Mesh;
 use crate::commands::admission::consequences;
-use crate::context::Context;
-use crate::format::names;
-use crate::format::spending::if_priced;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, ui::question};
 use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
-use pocketmesh_node::home::device_name;
+use pocketmesh_cli::{
+    context::Context,
+    format::{names, spending::if_priced},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::question,
+};
+use pocketmesh_home::device_name;
 use serde_json::json;
 
 const LOSSES: &str = "a removed device can no longer read its backups here. Keepers \

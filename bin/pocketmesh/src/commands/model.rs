@@ -10,19 +10,22 @@ mod share;
 pub mod shared;
 
 use crate::cli::{self, AddModel};
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::activity::Activity;
-use crate::{format::quantity, job::sources, output, system::wait};
 use download::{Download, Fetched};
 use pocketmesh_api::model::{
     ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL, STOP_MODEL, StopModel,
 };
 use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, table::Table, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+    ui::activity::Activity,
+};
+use pocketmesh_home::Size;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::home::Size;
+use pocketmesh_jobs::sources;
 use std::io::Cursor;
 use std::path::Path;
 
@@ -31,7 +34,7 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
     let client = context.client();
     match command {
         cli::Model::Add(args) => {
-            super::daemon::offer(context).await?;
+            pocketmesh_cli::background::offer(context).await?;
             let is_from_hub = args.from_hub.is_some();
             let interrupted = wait::interrupted().map_err(Error::failed)?;
             let model = tokio::select! {
@@ -215,7 +218,7 @@ fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
         ]);
     }
     for loss in models.iter().filter_map(Model::loss) {
-        context.note(one_line(&pocketmesh_node::reasons::line(&loss)));
+        context.note(one_line(&pocketmesh_api::reason::line(&loss)));
     }
     output::text(table.to_string())
 }

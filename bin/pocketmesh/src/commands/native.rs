@@ -3,18 +3,21 @@
 //! This command writes the consent into the data folder itself. The daemon has no request for that.
 
 use crate::cli::Native;
-use crate::context::Context;
-use crate::format::table::{self, Table};
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::peers::grants::{self, unusable};
-use crate::ui::question::confirm;
-use crate::{format::quantity, output};
 use pocketmesh_api::{NativeStatus, native::GET_NATIVE, status::GET_STATUS};
-use pocketmesh_node::{
-    grants::{Grant, Kind, Row},
-    native::{self, log},
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        quantity,
+        table::{self, Table},
+        terminal::one_line,
+    },
+    grants::{self, unusable},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::question::confirm,
 };
+use pocketmesh_home::grants::{Grant, Kind, Row};
+use pocketmesh_node::native::{self, log};
 use pocketmesh_types::{PeerId, text::quoted};
 
 /// What this device is called, whatever name it has in a fleet.

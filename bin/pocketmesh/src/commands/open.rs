@@ -1,11 +1,13 @@
 //! `open`: logs a browser in to the dashboard.
 
-use crate::context::Context;
-use crate::outcome::{Exit, Outcome};
-use crate::output;
 use pocketmesh_api::login::CREATE_LOGIN_LINK;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Exit, Outcome},
+    output,
+};
+use pocketmesh_home::layout::LOGIN_PAGE;
 use pocketmesh_io::atomic_file::{self, Access};
-use pocketmesh_node::home::layout::LOGIN_PAGE;
 use std::ffi::{OsStr, OsString};
 use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,21 +1,25 @@
 //! `peers`: lists the connected peers, pings one, or connects to one.
 
 use crate::cli::Peers;
-use crate::context::Context;
-use crate::format::quantity;
-use crate::format::table::{self, Table};
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::report::report;
-use crate::{device::settings, output, peers::which_peer, system::wait};
 use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
 use pocketmesh_api::{Connect, Peer, Ping, why::PING};
-use pocketmesh_node::home::address;
-use pocketmesh_types::Via;
-use pocketmesh_types::{
-    factors::{Measure, Place},
-    size::Size,
+use pocketmesh_cli::format::names::place;
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        quantity,
+        table::{self, Table},
+        terminal::one_line,
+    },
+    outcome::{Error, Exit, Outcome},
+    output, settings,
+    system::wait,
+    ui::report::report,
+    which_peer,
 };
+use pocketmesh_home::address;
+use pocketmesh_types::Via;
+use pocketmesh_types::{factors::Measure, size::Size};
 use std::path::PathBuf;
 
 /// Runs one of the commands.
@@ -139,15 +143,6 @@ async fn locate(context: &Context, files: Vec<PathBuf>) -> Outcome {
         settings,
         "`pocketmesh peers list --wide` shows the estimates",
     )
-}
-
-/// The country and the kind of network.
-pub fn place(Place { country, network }: Place) -> [String; 2] {
-    [
-        country.map(String::from),
-        network.map(|it| it.name().into()),
-    ]
-    .map(|it| it.unwrap_or("unknown".into()))
 }
 
 fn measured(peers: &[Peer]) -> Table {

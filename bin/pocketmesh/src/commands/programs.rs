@@ -1,14 +1,16 @@
 //! `programs`: lists or compiles the programs in this binary. It needs no daemon.
 
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::job::program::{BUILTIN, builtin_named};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use crate::ui::activity::{Activity, Preparing};
 use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_cli::{
+    context::Context,
+    format::table::Table,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::{Activity, Preparing},
+};
+use pocketmesh_home::Home;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::Home;
+use pocketmesh_jobs::program::{BUILTIN, builtin_named};
 use pocketmesh_node::local::{self, Module, Options};
 use pocketmesh_node::{machine_code::Listing, sandbox::Target};
 use std::path::{Path, PathBuf};

@@ -1,13 +1,15 @@
 //! `provide` and `status --why`: when this device works for others.
 
 use crate::cli::Provide;
-use crate::context::Context;
 use crate::device::reach::OFFLINE;
-use crate::format::terminal::one_line;
-use crate::outcome::{Exit, Outcome};
-use crate::{format::quantity, output};
 use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
 use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status, status::GET_STATUS};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal::one_line},
+    outcome::{Exit, Outcome},
+    output,
+};
 use pocketmesh_types::mode::Mode;
 
 /// Sets the mode, and prints what follows from it.

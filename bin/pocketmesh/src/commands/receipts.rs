@@ -4,14 +4,15 @@ mod paid;
 mod task;
 
 use crate::cli::{Receipts, Replay};
-use crate::context::Context;
-use crate::format::table::{self, Table};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use crate::system::whole_file;
+use pocketmesh_cli::{
+    context::Context,
+    format::table::{self, Table},
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::whole_file,
+};
+use pocketmesh_home::{Home, Sandbox, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::Home;
-use pocketmesh_node::home::{Sandbox, SandboxExecutor};
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
 use pocketmesh_text::Limit;
 use pocketmesh_types::{JobId, limits::SHARED_FILE_BYTES_MAX};
@@ -142,7 +143,7 @@ fn verify_fraud(context: &Context, args: &Replay) -> Outcome {
          requester  {}\n\
          its result {}{}",
         account.job,
-        crate::format::terminal::one_line(&account.name),
+        pocketmesh_cli::format::terminal::one_line(&account.name),
         account.task,
         account.worker,
         account.claimed.digest(),

@@ -1,13 +1,17 @@
 //! `reputation`: what this peer has observed of others.
 
 use crate::cli;
-use crate::context::Context;
-use crate::format::quantity;
-use crate::format::table::{self, Table};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use pocketmesh_api::{Reputation, reputation::LIST_REPUTATIONS};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        quantity,
+        table::{self, Table},
+    },
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Size;
 
 /// Printed below every answer, so that nobody mistakes reputation for proof.
 const PURPOSE: &str = "Reputation orders bids and shortens waits. It never reduces audits: a peer \
@@ -40,13 +44,13 @@ pub async fn dispatch(context: &Context, command: cli::Reputation) -> Outcome {
 fn find<'a>(known: &'a [Reputation], text: &str) -> Result<&'a Reputation, Error> {
     let matches = |reputation: &&Reputation| {
         let name = reputation.peer.to_string();
-        match crate::format::names::find(text) {
+        match pocketmesh_cli::format::names::find(text) {
             Some(member) => member == reputation.peer,
             None => !text.is_empty() && (name.starts_with(text) || name.ends_with(text)),
         }
     };
     let mut matching = known.iter().filter(matches);
-    let shown = crate::format::terminal::one_line(text);
+    let shown = pocketmesh_cli::format::terminal::one_line(text);
     match (matching.next(), matching.next()) {
         (Some(reputation), None) => Ok(reputation),
         (None, _) => Err(Error::usage(format!(

@@ -1,10 +1,13 @@
 //! `restore DIR`: puts a backup in the place of the data folder's credit, jobs and results.
 
 use super::backup::{amount, copy_with_progress, describe, note_faults};
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output, system::wait};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+};
 use pocketmesh_io::files::sync_all_of;
 use pocketmesh_node::LockError;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};

@@ -1,15 +1,18 @@
 //! `service`: hands the daemon to the system's supervisor, and takes it back.
 
 use super::daemon;
-use crate::cli::{Daemon, Service};
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
+use crate::cli::Service;
 use crate::system::supervisor::{self, Launch, Supervisor};
-use crate::ui::activity::Activity;
-use crate::ui::question;
 use pocketmesh_api::status::GET_STATUS;
-use pocketmesh_node::Home;
+use pocketmesh_cli::background;
+use pocketmesh_cli::{
+    args::Daemon,
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{activity::Activity, question},
+};
+use pocketmesh_home::Home;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -85,7 +88,7 @@ pub async fn install(context: &Context, supervisor: &dyn Supervisor) -> Result<(
         // It would fail again every few seconds, and a mesh may rely on the daemon that ran.
         let removed = supervisor.remove();
         if was_running {
-            daemon::start(context, &Daemon::default()).await?;
+            background::start(context, &Daemon::default()).await?;
         }
         return removed.and(Err(error.at("the service is not installed")));
     }

@@ -7,8 +7,13 @@ mod follow;
 mod publish;
 
 use super::open;
-use crate::{
-    cli::site::{self as cli, name_in},
+use crate::cli::site::{self as cli, name_in};
+use follow::{POLL_LAST, is_settled};
+use pocketmesh_api::{
+    Reason, reason,
+    site::{self as api, EdgeState, RestoreSite, Site},
+};
+use pocketmesh_cli::{
     context::Context,
     format::{
         progress, quantity, spending,
@@ -23,11 +28,6 @@ use crate::{
         report::{findings, report},
         twelve_words::{self, Phrase},
     },
-};
-use follow::{POLL_LAST, is_settled};
-use pocketmesh_api::{
-    Reason, reason,
-    site::{self as api, EdgeState, RestoreSite, Site},
 };
 use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;

@@ -4,13 +4,15 @@ mod chain;
 pub mod services;
 
 use super::provide::ignored_settings;
-use crate::context::Context;
-use crate::format::spending::if_priced;
-use crate::format::terminal::one_line;
-use crate::outcome::{Exit, Outcome};
-use crate::{device::reach, format::quantity, output};
-use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
-use pocketmesh_node::{home::Size, reasons};
+use crate::device::reach;
+use pocketmesh_api::{JobSpace, Offers, Status, reason, status::GET_STATUS};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, spending::if_priced, terminal::one_line},
+    outcome::{Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Size;
 use std::time::Duration;
 
 /// Prints the daemon's status.
@@ -23,7 +25,7 @@ pub async fn show(context: &Context) -> Outcome {
         // For those lines, the daemon may have found that a keeper has gone.
         let status = context.client().call(GET_STATUS, ()).await?;
         output::page(text(context, &status) + &services + &warnings(&status) + "\n")?;
-        if let Some(warning) = crate::device::unsealed::warning(context) {
+        if let Some(warning) = pocketmesh_cli::unsealed::warning(context) {
             output::note(format!("warning: {warning}"));
         }
     }
@@ -85,7 +87,12 @@ fn text(context: &Context, status: &Status) -> String {
             + &super::native::status_line(&status.native)
             + &super::trust::status_line(&status.trust)
             + &super::lend::status_lines(&status.trust)
-            + &super::exit::status_lines(&status.exit),
+            + &String::from_iter(
+                context
+                    .services
+                    .iter()
+                    .map(|service| service.work_lines(status))
+            ),
         jobs.active,
         jobs.finished,
         Size(storage.used),
@@ -98,7 +105,7 @@ fn text(context: &Context, status: &Status) -> String {
 /// For whom this device works just now, one line for each.
 fn engagements(status: &Status) -> String {
     let lines = status.working.iter().map(|it| {
-        let since = quantity::span(crate::system::wait::since(it.since));
+        let since = quantity::span(pocketmesh_cli::system::wait::since(it.since));
         format!(
             "           for {}, since {since} ago: {}\n",
             it.client.short(),
@@ -113,7 +120,7 @@ fn not_bid(offers: &Offers) -> String {
     let counts = offers.not_bid.iter();
     counts
         .map(|(&reason, count)| {
-            let why = reasons::line(&reasons::worker::of_refusal(reason));
+            let why = reason::line(&pocketmesh_node::reasons::worker::of_refusal(reason));
             format!("\n           {count} not bid on: {why}")
         })
         .collect()
@@ -143,7 +150,7 @@ fn warnings(status: &Status) -> String {
         .as_ref()
         .map(|why| format!("THE DISK IS FULL: {why}"));
     let clock = match &status.clocks {
-        Some(finding) => Some(format!("CLOCKS DIFFER: {}", reasons::line(finding))),
+        Some(finding) => Some(format!("CLOCKS DIFFER: {}", reason::line(finding))),
         None => status
             .clock_ahead_ms
             .map(|ahead| format!("THE CLOCK IS WRONG: {}", wrong_clock(ahead))),
@@ -159,7 +166,7 @@ fn warnings(status: &Status) -> String {
         ignored_settings(&status.rules).map(|why| format!("SETTINGS ARE NOT IN FORCE: {why}"));
     let damage = status.damage.iter();
     let damage =
-        damage.map(|finding| format!("DATA NEEDS YOUR ATTENTION: {}", reasons::line(finding)));
+        damage.map(|finding| format!("DATA NEEDS YOUR ATTENTION: {}", reason::line(finding)));
     [stopped, full, clock, double, alone, settings]
         .into_iter()
         .flatten()

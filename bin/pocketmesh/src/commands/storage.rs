@@ -17,14 +17,7 @@ mod sync;
 mod tally;
 pub mod words;
 
-use crate::{
-    cli::storage::{Patience, Storage},
-    context::Context,
-    format::{quantity, terminal::one_line},
-    outcome::{Error, Outcome},
-    peers::which_peer,
-    ui::report::report,
-};
+use crate::cli::storage::{Patience, Storage};
 use pocketmesh_api::{
     reason,
     storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED},
@@ -32,6 +25,13 @@ use pocketmesh_api::{
 use pocketmesh_backup::{
     listing::{self, View},
     put::{Mode, remove},
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal::one_line},
+    outcome::{Error, Outcome},
+    ui::report::report,
+    which_peer,
 };
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -206,4 +206,25 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         json!({ "removed": all.len() }),
         format!("{count} removed; `storage ls --versions` shows what can be brought back"),
     )
+}
+
+pub struct StorageCommands;
+
+#[async_trait::async_trait(?Send)]
+impl pocketmesh_cli::context::Commands for StorageCommands {
+    fn add_to(&self, root: clap::Command) -> clap::Command {
+        root
+    }
+
+    async fn run(&self, _: &Context, _: &clap::ArgMatches) -> Outcome {
+        unreachable!("the binary dispatches these commands")
+    }
+
+    fn warn_of_settings(&self, context: &Context, home: &pocketmesh_home::Home) {
+        super::keep::warn_if_restricted(context, home);
+    }
+
+    fn stored_files(&self) -> Option<&dyn pocketmesh_cli::context::StoredFiles> {
+        Some(&jobs::Stored)
+    }
 }

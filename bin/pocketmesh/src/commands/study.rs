@@ -6,14 +6,14 @@ mod researcher;
 mod result;
 mod trial;
 
-use crate::{
-    cli::study::Study,
+use crate::cli::study::Study;
+use pocketmesh_api::{study::GET_STUDIES, transfer::Transfer};
+use pocketmesh_cli::{
     context::Context,
     format::{progress, table::Table, terminal::one_line},
     outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_api::{study::GET_STUDIES, transfer::Transfer};
 
 pub async fn dispatch(context: &Context, command: Study) -> Outcome {
     match command {

@@ -1,8 +1,15 @@
 //! `support`: gives projects shares of this device, and shows who gave what.
 
 use super::admission::requester;
-use crate::{
-    cli,
+use crate::cli;
+use pocketmesh_api::{
+    ClientError,
+    earnings::Quantity,
+    reason,
+    rules::CHECK_RULES,
+    support::{GET_SUPPORT, Gift, Gifts, Project, Support},
+};
+use pocketmesh_cli::{
     context::Context,
     format::{
         quantity::{self, nano},
@@ -11,13 +18,7 @@ use crate::{
     outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_api::{
-    ClientError,
-    earnings::Quantity,
-    rules::CHECK_RULES,
-    support::{GET_SUPPORT, Gift, Gifts, Project, Support},
-};
-use pocketmesh_node::{home, reasons};
+use pocketmesh_home as home;
 
 /// Changes one share if a project is named, and prints all of them.
 pub async fn run(context: &Context, args: cli::Support) -> Outcome {
@@ -38,7 +39,7 @@ pub async fn run(context: &Context, args: cli::Support) -> Outcome {
         output::page(page(&support))?;
     }
     for finding in &support.findings {
-        context.note(format!("warning: {}", reasons::line(finding)));
+        context.note(format!("warning: {}", reason::line(finding)));
     }
     Ok(Exit::Complete)
 }

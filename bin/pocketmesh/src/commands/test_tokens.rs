@@ -6,7 +6,7 @@ pub use super::chain::testnet::{TestChain, enter};
 #[cfg(not(feature = "chain"))]
 pub use lacking::{TestChain, enter};
 
-use crate::outcome::Error;
+use pocketmesh_cli::outcome::Error;
 
 /// Fails if this binary has no chain.
 pub fn require() -> Result<(), Error> {
@@ -21,8 +21,8 @@ pub fn require() -> Result<(), Error> {
 
 #[cfg(not(feature = "chain"))]
 mod lacking {
-    use crate::context::Context;
-    use crate::outcome::{Error, Exit, Outcome};
+    use pocketmesh_cli::context::Context;
+    use pocketmesh_cli::outcome::{Error, Exit, Outcome};
     use std::{net::SocketAddr, path::Path};
 
     /// It cannot be started.

@@ -5,14 +5,20 @@ mod trial;
 
 use super::test_tokens::{self, TestChain};
 use crate::cli::{Newcomer, Testnet};
-use crate::context::{Context, on_disk};
-use crate::device::unsealed;
-use crate::format::table::{self, Table};
-use crate::outcome::{Error, Exit, Outcome};
 use crate::peers::mesh::{Mesh, Opening, Plan};
-use crate::{format::quantity, output, system::wait};
 use invitation::Invitation;
-use pocketmesh_node::home::address;
+use pocketmesh_cli::{
+    context::{Context, on_disk},
+    format::{
+        quantity,
+        table::{self, Table},
+    },
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+    unsealed,
+};
+use pocketmesh_home::address;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

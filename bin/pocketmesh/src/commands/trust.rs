@@ -1,20 +1,19 @@
 //! `trust`: whose results this device accepts without checks.
 
-use crate::cli::Grantees;
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::peers::grants::{self, Devices, names_of, unusable};
-use crate::ui::report::report;
-use crate::{output, ui::question};
 use pocketmesh_api::{
-    TrustStatus,
+    TrustStatus, reason,
     trust::{GET_TRUST, listed},
 };
-use pocketmesh_node::{
-    grants::{Grant, Kind, Row},
-    reasons,
+use pocketmesh_cli::{
+    args::Grantees,
+    context::Context,
+    format::table::Table,
+    grants::{self, Devices, names_of, unusable},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{question, report::report},
 };
+use pocketmesh_home::grants::{Grant, Kind, Row};
 use serde_json::json;
 
 const BENEFIT: &str =
@@ -104,7 +103,7 @@ async fn list(context: &Context) -> Result<(), Error> {
     for device in &status.trusted {
         let state = match &device.suspended {
             Some(why) => {
-                notes += &format!("\nwarning: {}", reasons::line(why));
+                notes += &format!("\nwarning: {}", reason::line(why));
                 "suspended"
             }
             None if device.is_connected => "connected",

@@ -1,14 +1,15 @@
 //! `upgrade check`: whether this release can take over a data folder. It changes nothing, so the
 //! daemon of the old release may still be running.
 
-use super::run::command;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{
+use pocketmesh_cli::{
+    context::Context,
     format::{quantity, terminal},
+    outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_node::{credit::audit::audit, folder, home::LAYOUT, upgrade};
+use pocketmesh_home::LAYOUT;
+use pocketmesh_jobs::run::command;
+use pocketmesh_node::{credit::audit::audit, folder, upgrade};
 use serde_json::json;
 
 /// Reads the settings, the journal and all state files, and says what the next start will change.

@@ -1,13 +1,19 @@
 //! `wallet`: who owes whom. All amounts are credit between peers.
 
 use crate::cli::Wallet;
-use crate::context::{Context, on_disk};
-use crate::format::spending::REDEEMABLE;
-use crate::format::table::{self, Table};
-use crate::format::terminal::one_line;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output, system::wait};
 use pocketmesh_api::{ClientError, ServiceTurnover, Wallet as Accounts, wallet::GET_WALLET};
+use pocketmesh_cli::{
+    context::{Context, on_disk},
+    format::{
+        quantity,
+        spending::REDEEMABLE,
+        table::{self, Table},
+        terminal::one_line,
+    },
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::credit::{self, audit, history};
 use pocketmesh_node::wallet;

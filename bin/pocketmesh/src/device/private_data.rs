@@ -1,8 +1,10 @@
 //! The steps and the wording that `data` and `study` share.
 
-use crate::{context::Context, format::terminal::one_line, outcome::Error, ui::activity::Activity};
 use pocketmesh_api::rules::CHECK_RULES;
-use pocketmesh_node::Home;
+use pocketmesh_cli::{
+    context::Context, format::terminal::one_line, outcome::Error, ui::activity::Activity,
+};
+use pocketmesh_home::Home;
 use std::{fmt::Display, io};
 
 /// Shows a step while it blocks. Its error may quote a user's file.

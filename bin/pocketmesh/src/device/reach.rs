@@ -1,9 +1,8 @@
 //! The words for addresses, NATs and relays.
 
-use crate::context::Context;
-use crate::format::terminal::one_line;
 use pocketmesh_api::{Reach, Status};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{context::Context, format::terminal::one_line};
+use pocketmesh_home::Size;
 use pocketmesh_types::Nat;
 
 /// Explains a device that its rules keep offline.

@@ -15,11 +15,10 @@ pub use child::Child;
 pub use opening::Opening;
 
 use crate::cli::Cheats;
-use crate::format::quantity;
-use crate::outcome::Error;
 use child::{Role, Setup};
 use futures::future::{join_all, try_join_all};
 use pocketmesh_api::{Peer, peer::LIST_PEERS};
+use pocketmesh_cli::{format::quantity, outcome::Error};
 use pocketmesh_node::sabotage::Sabotage;
 use std::fs;
 use std::path::{Path, PathBuf};

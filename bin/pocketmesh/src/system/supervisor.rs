@@ -5,9 +5,9 @@
 mod systemd;
 mod termux;
 
-use crate::outcome::Error;
+use pocketmesh_cli::outcome::Error;
+use pocketmesh_home::Home;
 use pocketmesh_io::atomic_file::{self, Access};
-use pocketmesh_node::Home;
 use pocketmesh_types::Hash;
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
@@ -117,7 +117,7 @@ fn run(command: &mut Command) -> Result<String, Error> {
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), Error> {
-    atomic_file::create_folder(crate::system::fresh_folder::parent(path))
+    atomic_file::create_folder(pocketmesh_cli::system::fresh_folder::parent(path))
         .and_then(|()| atomic_file::replace(path, text.as_bytes(), Access::Owner))
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(mode)))
         .map_err(|error| Error::failed(format!("cannot write {}: {error}", path.display())))

@@ -4,7 +4,7 @@ use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, list, names, text_of, typed};
 use pocketmesh_api::builtin::{LIST_PROGRAMS, Runtime, versions_of};
 use pocketmesh_api::{Builtin, Client, submit::COMPILE_PROGRAMS};
-use pocketmesh_node::Home;
+use pocketmesh_home::Home;
 use pocketmesh_types::Output;
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 //! an earlier build has written.
 
 use crate::program::{Place, list, names};
-use pocketmesh_node::home::LAYOUT;
+use pocketmesh_home::LAYOUT;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

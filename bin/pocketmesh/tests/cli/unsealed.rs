@@ -4,11 +4,11 @@
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::{Place, assert_contains, typed};
 use crate::rig::{LIMIT, assert_succeeded, poll};
-use pocketmesh_node::{
+use pocketmesh_home::{
     Home,
     grants::{Grant, Kind, Row, Table},
-    native,
 };
+use pocketmesh_node::native;
 use std::{fs, process::Command};
 
 const RISK: &str = "cannot seal the sandbox";
@@ -37,6 +37,7 @@ fn imitating(kernel: &str, place: &Place, line: &str) -> String {
 }
 
 fn is_private(place: &Place) -> bool {
+    crate::harness::services::register();
     Home::open(place.home())
         .expect("a peer")
         .config()

@@ -5,10 +5,8 @@ use crate::{
     program::{guest, list, text_of},
     scenes::{self, Scene, Switch, until_served},
 };
-use pocketmesh_node::{
-    ServiceKind, folder,
-    home::layout::{self, Pattern},
-};
+use pocketmesh_home::layout::{self, Pattern};
+use pocketmesh_node::folder;
 use serde_json::Value;
 use std::{fs, path::PathBuf};
 use walkdir::WalkDir;
@@ -37,7 +35,7 @@ impl<'a> Backup<'a> {
 
 /// A service in use.
 pub struct Duties<'a> {
-    pub service: ServiceKind,
+    pub service: pocketmesh_home::services::ServiceData,
     pub pair: &'a Pair,
     pub scene: &'a dyn Scene,
 }
@@ -203,7 +201,7 @@ impl Duties<'_> {
     fn backup_names_omissions(&self) -> Checked {
         for device in self.pair.devices() {
             let said = Backup::make(device, "named")?.said["left_out"].to_string();
-            let entries = self.service.entries().iter();
+            let entries = self.service.entries.iter();
             for entry in entries.filter(|entry| entry.backup != layout::Backup::Needless) {
                 let has_files = |name| !files_in(&entry.find(&device.place.path(name))).is_empty();
                 let is_left_out = has_files("home") && !has_files("named");
@@ -236,7 +234,7 @@ impl Duties<'_> {
     }
 
     fn state_files(&self, device: &Device) -> Vec<PathBuf> {
-        let checks = self.service.entries().iter().flat_map(|entry| entry.checks);
+        let checks = self.service.entries.iter().flat_map(|entry| entry.checks);
         checks
             .flat_map(|check| Pattern(check.files).find(&device.place.home()))
             .collect()

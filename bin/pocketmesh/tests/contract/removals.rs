@@ -6,7 +6,7 @@ use crate::{
     program::{list, text_of},
     rig::{LIMIT, poll},
 };
-use pocketmesh_node::grants::{Class, Grant, Kind, Row, Table};
+use pocketmesh_home::grants::{Class, Grant, Kind, Row, Table};
 use std::{collections::BTreeSet, process::Command};
 
 /// A mesh whose founder has given all kinds of grants to Ben's only device.

@@ -15,4 +15,7 @@ pub mod process;
 pub mod program;
 pub mod rig;
 pub mod scenes;
+#[path = "../../src/services.rs"]
+#[expect(dead_code, reason = "the binary uses the rest of it")]
+pub mod services;
 pub mod terminal;

@@ -1,7 +1,7 @@
 //! Runs the binary in a folder of its own.
 
 use crate::rig::BINARY;
-use pocketmesh_node::Home;
+use pocketmesh_home::Home;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};

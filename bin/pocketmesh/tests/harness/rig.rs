@@ -2,7 +2,7 @@
 
 use crate::process::{DAEMON_READY, TESTNET_READY};
 use crate::program::{list, shared_cache, typed};
-use pocketmesh_node::home::Home;
+use pocketmesh_home::Home;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};

@@ -5,7 +5,6 @@ use crate::{
     program::{guest, text_of},
     rig::{LIMIT, poll},
 };
-use pocketmesh_node::ServiceKind;
 use std::{
     cell::RefCell,
     fs,
@@ -16,17 +15,18 @@ use std::{
 /// broken duty, but reports none falsely.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Puts a service to use. A new service does not compile until it has a scene.
-pub fn start(service: ServiceKind, pair: &Pair) -> Checked<Box<dyn Scene>> {
+/// Puts a service to use.
+pub fn start(service: &str, pair: &Pair) -> Checked<Box<dyn Scene>> {
     let scene: Box<dyn Scene> = match service {
-        ServiceKind::Storage => Box::new(Storage),
-        ServiceKind::Sites => Box::new(Sites),
-        ServiceKind::Exit => Box::new(Exit),
-        ServiceKind::Studies => Box::new(Studies::default()),
-        ServiceKind::Relay => Box::new(Relay),
-        ServiceKind::Custody => Box::new(Custody),
-        ServiceKind::Chain => Box::new(Chain),
-        ServiceKind::Models => Box::new(Models),
+        "storage" => Box::new(Storage),
+        "sites" => Box::new(Sites),
+        "exit" => Box::new(Exit),
+        "studies" => Box::new(Studies::default()),
+        "relay" => Box::new(Relay),
+        "custody" => Box::new(Custody),
+        "chain" => Box::new(Chain),
+        "models" => Box::new(Models),
+        _ => return Err(format!("write a scene for the service `{service}`")),
     };
     scene.set_up(pair)?;
     until_served(pair, &*scene)?;

@@ -28,7 +28,7 @@ fn id_of(mesh: &Testnet, peer: usize) -> String {
 
 fn client_at_nas(mesh: &Testnet, peer: usize) -> Client {
     let home = mesh.home(peer);
-    let client = Client::new(pocketmesh_node::Home::socket_of(&home), home);
+    let client = Client::new(pocketmesh_home::Home::socket_of(&home), home);
     client.at(id_of(mesh, NAS).parse().ok())
 }
 

@@ -4,8 +4,8 @@
 mod released;
 
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, command, guest, poll};
+use pocketmesh_home::{LAYOUT, OLDEST_LAYOUT};
 use pocketmesh_io::consent;
-use pocketmesh_node::home::{LAYOUT, OLDEST_LAYOUT};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,

@@ -10,11 +10,11 @@ use crate::program::{assert_contains, guest, list, text_of};
 use crate::rig::{LIMIT, Testnet, poll};
 use device::Device;
 use pocketmesh_api::{Client, SubmitJob, submit::SUBMIT_JOB};
-use pocketmesh_node::{
+use pocketmesh_home::{
     Home,
     grants::{Grant, Kind, Row, Table},
-    native,
 };
+use pocketmesh_node::native;
 use serde_json::json;
 use std::{env, fs};
 

@@ -3,7 +3,7 @@
 use crate::program::typed;
 use crate::rig::{Testnet, guest};
 use pocketmesh_api::{Client, why::GET_MARKET};
-use pocketmesh_node::Home;
+use pocketmesh_home::Home;
 use std::{fs, path::Path, process::Command, time::Instant};
 
 #[test]

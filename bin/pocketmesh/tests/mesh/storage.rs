@@ -20,7 +20,7 @@ mod writers;
 use crate::program::{list, text_of};
 use crate::rig::{Testnet, assert_succeeded};
 use pocketmesh_api::{Client, storage::PutStored};
-use pocketmesh_node::Home;
+use pocketmesh_home::Home;
 use serde_json::Value;
 use std::{
     collections::BTreeMap,

@@ -3,6 +3,7 @@
 //!
 //! All other tests of the binary belong to the program `processes`.
 
+mod declarations;
 #[path = "../harness/mod.rs"]
 #[expect(dead_code, reason = "`processes` uses the rest of it")]
 mod harness;

@@ -7,11 +7,10 @@ use crate::{
     scenes::{self, until_served},
 };
 use pocketmesh_models::made;
-use pocketmesh_node::ServiceKind;
 use std::fs;
 
 /// A client uses a service. Both daemons restart, have lost nothing, and go on.
-fn use_across_a_restart(service: ServiceKind) -> Checked {
+fn use_across_a_restart(service: &str) -> Checked {
     let pair = Pair::new()?;
     let scene = scenes::start(service, &pair)?;
     scene.fill(&pair)?;
@@ -45,30 +44,30 @@ fn a_model_gives_the_same_answer_at_a_worker_as_at_home() {
 
 #[test]
 fn a_keeper_returns_the_files_of_its_client() -> Checked {
-    use_across_a_restart(ServiceKind::Storage)
+    use_across_a_restart("storage")
 }
 
 #[test]
 fn an_edge_serves_each_new_version_of_a_site() -> Checked {
-    use_across_a_restart(ServiceKind::Sites)
+    use_across_a_restart("sites")
 }
 
 #[test]
 fn a_proxy_opens_through_the_exit_of_a_friend() -> Checked {
-    use_across_a_restart(ServiceKind::Exit)
+    use_across_a_restart("exit")
 }
 
 #[test]
 fn a_holder_answers_studies_and_remembers_what_it_has_spent() -> Checked {
-    use_across_a_restart(ServiceKind::Studies)
+    use_across_a_restart("studies")
 }
 
 #[test]
 fn a_peer_that_listens_nowhere_gets_a_place_at_a_relay() -> Checked {
-    use_across_a_restart(ServiceKind::Relay)
+    use_across_a_restart("relay")
 }
 
 #[test]
 fn a_custodian_runs_the_jobs_of_a_member() -> Checked {
-    use_across_a_restart(ServiceKind::Custody)
+    use_across_a_restart("custody")
 }

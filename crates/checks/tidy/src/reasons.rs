@@ -126,7 +126,7 @@ mod tests {
         ] {
             let files = [
                 function(
-                    "crates/runtime/api/src/reason/exit.rs",
+                    "crates/services/exit/service/src/reasons.rs",
                     r#"declare! { OFF = "off": "a", "b"; }"#,
                 ),
                 function("crates/runtime/node/src/a.rs", body),

@@ -32,13 +32,13 @@ const BYPASSES: &[Bypass] = &[
     Bypass {
         patterns: &["network . open (", "network ( ) . open ("],
         folders: &["crates/runtime/node/src/"],
-        except: "crates/runtime/node/src/admission.rs",
+        except: "crates/runtime/host/src/admission.rs",
         remedy: "this stream ignores the deny list: open it through the `Directory` or the `Gate`",
     },
     Bypass {
         patterns: &["Home"],
         folders: &["crates/runtime/node/src/services/"],
-        except: "crates/runtime/node/src/services/context.rs",
+        except: "crates/runtime/host/src/context.rs",
         remedy: "a service gets paths only from its entries: use `Context::path`",
     },
 ];
@@ -84,11 +84,11 @@ mod tests {
             let text = format!("fn f() {{ {call}; }}");
             let count = |path| check(&[Outline::of(path, &text).unwrap()]).len();
             assert_eq!(
-                count("crates/runtime/node/src/services/exit.rs"),
+                count("crates/services/exit/service/src/daemon.rs"),
                 1,
                 "{call}"
             );
-            assert_eq!(count("crates/runtime/node/src/admission.rs"), 0, "{call}");
+            assert_eq!(count("crates/runtime/host/src/admission.rs"), 0, "{call}");
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     input::{CommandId, Item},
     membership,
     record::{Record, RecordId},
-    services::{exit, relay, sites, storage, studies},
+    services,
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
@@ -122,11 +122,7 @@ pub enum Effect {
     /// Report an event for the log.
     Notify(Event),
     Compute(compute::Effect),
-    Relay(relay::Effect),
-    Storage(storage::Effect),
-    Sites(sites::Effect),
-    Studies(studies::Effect),
-    Exit(exit::Effect),
+    Service(services::Effect),
     Membership(membership::Effect),
 }
 

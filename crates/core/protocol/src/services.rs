@@ -14,6 +14,30 @@ use crate::{context::Context, fleet::Fleet, settlement::Paid};
 use core::time::Duration;
 use pocketmesh_types::{PeerId, Service, Usage, rental::HOUR};
 
+macro_rules! effects {
+    ($($service:ident($effect:ty),)+) => {
+        /// What the driver is to do for one service.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Effect {
+            $($service($effect),)+
+        }
+
+        $(impl From<$effect> for crate::Effect {
+            fn from(effect: $effect) -> Self {
+                Self::Service(Effect::$service(effect))
+            }
+        })+
+    };
+}
+
+effects! {
+    Relay(relay::Effect),
+    Storage(storage::Effect),
+    Sites(sites::Effect),
+    Studies(studies::Effect),
+    Exit(exit::Effect),
+}
+
 /// What concerns every service.
 trait Machine {
     /// A peer bills us. The meters take the bill only if the service passes it on.

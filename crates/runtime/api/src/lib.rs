@@ -19,7 +19,6 @@ pub mod custody;
 pub mod earnings;
 pub mod endpoint;
 pub mod estimate;
-pub mod exit;
 pub mod failure;
 pub mod files;
 pub mod fleet;

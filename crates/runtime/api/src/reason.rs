@@ -1,6 +1,6 @@
-//! The declarations of all reason codes: a file for each service, and for each part of the core.
+//! Reason codes: a file for each part of the core. Each service declares its own.
 //!
-//! Only these files can make a [`Reason`], and a test of `node` writes specs/reasons.md from them.
+//! Only [`declare!`](crate::declare) makes a [`Reason`], and a test writes specs/reasons.md from them.
 //! Scripts rely on the codes, so never rename one. A [`Finding`] carries its code as a string,
 //! because a client must accept the codes of later releases.
 
@@ -9,7 +9,6 @@ pub mod damage;
 pub mod debt;
 pub mod device;
 pub mod earnings;
-pub mod exit;
 pub mod job;
 pub mod mesh;
 pub mod neighbour;
@@ -41,6 +40,12 @@ pub struct Reason {
 }
 
 impl Reason {
+    /// For [`declare!`](crate::declare) alone, which also lists the reason.
+    #[doc(hidden)]
+    pub const fn declared(code: &'static str, text: &'static str, remedy: &'static str) -> Self {
+        Self { code, text, remedy }
+    }
+
     /// The name that scripts rely on. Two services may use the same one.
     pub const fn code(self) -> &'static str {
         self.code
@@ -67,20 +72,25 @@ impl Reason {
     }
 }
 
+/// A finding on one line: its sentence, and the next step if there is anything to do.
+pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
+    if remedy == NOTHING {
+        text.clone()
+    } else {
+        format!("{text}: {remedy}")
+    }
+}
+
 /// Makes a constant of each `NAME = "code": "sentence", "next step";`, and lists them in `ALL`.
+#[macro_export]
 macro_rules! declare {
     ($($name:ident = $code:literal: $text:literal, $remedy:expr;)+) => {
         $(
             #[doc = $text]
-            pub const $name: super::Reason = super::Reason {
-                code: $code,
-                text: $text,
-                remedy: $remedy,
-            };
+            pub const $name: $crate::Reason = $crate::Reason::declared($code, $text, $remedy);
         )+
 
         /// In the order of specs/reasons.md.
-        pub const ALL: &[super::Reason] = &[$($name),+];
+        pub const ALL: &[$crate::Reason] = &[$($name),+];
     };
 }
-use declare;

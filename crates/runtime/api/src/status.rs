@@ -6,6 +6,7 @@ use crate::{Cause, Finding, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 pub const GET_STATUS: Endpoint<(), Status> = Endpoint::get("/v1/status", "Get the daemon's state");
@@ -47,8 +48,10 @@ pub struct Status {
     pub native: crate::NativeStatus,
     #[serde(default)]
     pub trust: crate::TrustStatus,
-    #[serde(default)]
-    pub exit: crate::exit::ExitStatus,
+    /// The fields that services add, each under its name.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub services: Map<String, Value>,
     #[serde(default)]
     pub working: Vec<crate::earnings::Engagement>,
     /// What is wrong with the services that are in use.
@@ -89,6 +92,13 @@ pub struct Status {
     /// that is paid is then given back.
     #[serde(default)]
     pub is_free: bool,
+}
+
+impl Status {
+    /// Reads the fields that a service has [declared](crate::Api::declare_in_status).
+    pub fn of_service<T: serde::de::DeserializeOwned + Default>(&self) -> T {
+        T::deserialize(&self.services).unwrap_or_default()
+    }
 }
 
 /// Something about a service that its owner has to look after.

@@ -14,19 +14,15 @@ pub mod notes;
 mod queue;
 #[cfg(test)]
 mod room_tests;
-pub mod search;
 mod slots;
 mod streams;
 pub mod trees;
 
-pub use announcements::{ANNOUNCED_BYTES_MIN, record_key};
+pub use announcements::ANNOUNCED_BYTES_MIN;
 pub use holders::Holders;
 pub use streams::PROTOCOL;
 
-use crate::{
-    admission::{Admitted, Gate},
-    shortage::Shortage,
-};
+use crate::shortage::Shortage;
 use access::AccessControl;
 use announcements::Announcements;
 use fault::ItemFault;
@@ -41,6 +37,7 @@ use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     own_order, serve, store::Hold,
 };
+use pocketmesh_host::admission::{Admitted, Gate};
 use pocketmesh_io::{STALL_TIMEOUT, spawn, spawn_blocking};
 use pocketmesh_network::{Event, Handle, Window};
 use pocketmesh_protocol::{Input, Item, measures};
@@ -628,7 +625,7 @@ impl Exchange {
         let more = if small || is_private {
             None
         } else {
-            search::search(&self.network, wanted.id).await
+            pocketmesh_host::search::search(&self.network, wanted.id).await
         };
         if sharing.is_some() {
             self.streams.announce().await;

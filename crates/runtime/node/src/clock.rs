@@ -1,6 +1,6 @@
-//! The two clocks of the protocol.
+//! The monotonic clock of the protocol.
 
-use pocketmesh_types::{Instant, UnixTime};
+use pocketmesh_types::Instant;
 
 /// A monotonic clock that starts at zero with the daemon.
 #[derive(Debug, Clone, Copy)]
@@ -20,9 +20,4 @@ impl Clock {
     pub fn at(&self, instant: Instant) -> tokio::time::Instant {
         self.0 + std::time::Duration::from_micros(instant.0)
     }
-}
-
-/// The wall clock.
-pub fn wall() -> UnixTime {
-    pocketmesh_io::now()
 }

@@ -41,7 +41,6 @@ use crate::{
     blobs::{Exchange, access::bytes_announced},
     compute::job_notes::{JobNotes, NotesTable, describe},
     grants::GrantFiles,
-    home::Config,
     shortage::{Shortage, Watch, probe_descriptors},
 };
 use attempts::Attempts;
@@ -58,6 +57,7 @@ use pocketmesh_blobs::{
     Store,
     store::{Hold, Usage},
 };
+use pocketmesh_home::Config;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_native::Progress;
 use pocketmesh_protocol::{

@@ -46,9 +46,10 @@ mod working_folder;
 pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;
 
-use crate::{answers::PIECE_BYTES, services::Services};
+use crate::services::Services;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Api, Chunk, Chunks};
+use pocketmesh_host::answers::PIECE_BYTES;
 use pocketmesh_io::spawn_blocking;
 use std::io::{self, Read};
 use std::sync::Arc;

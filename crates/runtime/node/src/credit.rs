@@ -18,11 +18,9 @@ pub mod sellers;
 mod tests;
 pub(crate) mod warnings;
 
+use crate::journal::{Entry, replay};
 pub use crate::statements::{open_sealed, open_unchecked};
-use crate::{
-    home::{Home, KeyError},
-    journal::{Entry, replay},
-};
+use pocketmesh_home::{Home, KeyError};
 use pocketmesh_types::{Credits, PeerId, Unit, UnixTime, Usage};
 
 use pocketmesh_ledger::Record;
@@ -85,7 +83,7 @@ fn scan_last(
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(0);
     }
-    let context = crate::home::journal_context(home.first_network(), &owner(home)?);
+    let context = pocketmesh_home::journal_context(home.first_network(), &owner(home)?);
     let mut segments = journal::segments(home.dir(), context)?;
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {

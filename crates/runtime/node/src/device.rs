@@ -9,24 +9,20 @@ pub mod words;
 pub use enforcer::{Enforcer, RulesReply};
 pub use recorder::read_device_log;
 
-use crate::{
-    clock::{Clock, wall},
-    home::{Config, Home, layout},
-};
+use crate::clock::Clock;
 use pocketmesh_api::{self as api, SetMode, reason};
 use pocketmesh_device::{Due, Readings, Reason, Rules, Saved, State, Verdict, sensors};
-use pocketmesh_io::{OnDamage, Spawned, StateFile, source_ip, spawn};
+use pocketmesh_home::{Config, Home, layout};
+use pocketmesh_host::LINGER;
+use pocketmesh_io::{OnDamage, Spawned, StateFile, now, source_ip, spawn};
 use pocketmesh_network::{self as network, Participation, Traffic};
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::{Instant, mode::Mode};
 use std::{io, net::IpAddr, time::Duration};
 
-/// How long a device stays connected after it last needed to, so that returned tasks and payments
-/// can leave. *Guess*.
-pub const LINGER: Duration = Duration::from_secs(6);
 /// Each direction needs at least this long for the rest of the daily limit: two checks. So both
 /// together cannot overshoot it between one check and the next.
-const REST_SECONDS: u64 = 2 * crate::disk::space::CHECK_EVERY.as_secs();
+const REST_SECONDS: u64 = 2 * pocketmesh_home::space::CHECK_EVERY.as_secs();
 /// The rate for the very last bytes, which would otherwise take forever. *Guess*.
 const REST_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 const DAMAGE_REMEDY: &str = layout::DEVICE.checks[0].remedy;
@@ -115,7 +111,7 @@ impl Device {
         self.counted = [beyond.max(old_beyond), traffic.at_home];
         let new = beyond.saturating_sub(old_beyond);
         self.state
-            .on_traffic(wall(), new, traffic.at_home - old_at_home);
+            .on_traffic(now(), new, traffic.at_home - old_at_home);
         if self.percent_left() != before {
             self.save_count();
         }
@@ -123,7 +119,7 @@ impl Device {
 
     fn percent_left(&self) -> Option<u64> {
         let percent = self.state.rules().daily_xfer_limit?.0.div_ceil(100);
-        Some(self.state.traffic_left(wall())?.div_ceil(percent))
+        Some(self.state.traffic_left(now())?.div_ceil(percent))
     }
 
     /// Saves today's traffic. A failure is no reason to stop the daemon.
@@ -137,7 +133,7 @@ impl Device {
     pub fn set_mode(&mut self, change: SetMode) -> io::Result<()> {
         let until = change
             .duration_ms
-            .map(|ms| wall() + Duration::from_millis(ms));
+            .map(|ms| now() + Duration::from_millis(ms));
         self.state.set_mode(change.mode, until);
         self.file.overwrite(&self.state.saved())
     }
@@ -168,13 +164,13 @@ impl Device {
 
     /// What the device may do now.
     pub fn verdict(&self) -> Verdict {
-        self.state.verdict(wall())
+        self.state.verdict(now())
     }
 
     /// The rule on traffic, heat, power or hours that holds now. `provide never` is none: it
     /// concerns only work for others.
     pub fn background_pause(&self) -> Option<Reason> {
-        let reasons = self.state.reasons(wall()).into_iter();
+        let reasons = self.state.reasons(now()).into_iter();
         reasons
             .filter(|reason| (Reason::DailyLimit..=Reason::Hours).contains(reason))
             .min()
@@ -183,7 +179,7 @@ impl Device {
     /// Whether begun tasks may wait for the end of the current pause, if they wait for at most
     /// `longest`. specs/protocol/device.md §5.
     pub fn lets_tasks_wait(&self, longest: Duration) -> bool {
-        let now = wall();
+        let now = now();
         let verdict = self.state.verdict(now);
         match verdict.pause {
             _ if verdict.is_in_doubt => true,
@@ -217,7 +213,7 @@ impl Device {
             _ if connects_members(peer, config) && !spares_device() => Participation::Full,
             _ => Participation::OwnJobs,
         };
-        let left = self.state.traffic_left(wall()).filter(|_| !has_own_work);
+        let left = self.state.traffic_left(now()).filter(|_| !has_own_work);
         let pace = left.map(|left| (left / REST_SECONDS).max(REST_BYTES_PER_SECOND_MIN));
         let rules = self.state.rules();
         let [upload, download] = [rules.max_bytes_sec_up, rules.max_bytes_sec_down]
@@ -234,7 +230,7 @@ impl Device {
 
     /// The verdict and the readings, for the owner.
     pub fn report(&self) -> api::Rules {
-        let wall = wall();
+        let wall = now();
         let verdict = self.state.verdict(wall);
         api::Rules {
             mode: self.state.mode(wall),

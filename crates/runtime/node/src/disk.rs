@@ -6,18 +6,17 @@ pub mod peers;
 pub mod recover;
 pub mod retention;
 pub mod set_aside;
-pub mod space;
 pub mod upgrade;
 
 use crate::{
-    clock::wall,
     compute::{results::Results, story::Note},
-    home::{Home, Storage, layout::Entry},
     journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
 };
 use housekeeping::Housekeeper;
 use pocketmesh_blobs::Store;
-use pocketmesh_io::{spawn, spawn_blocking};
+use pocketmesh_home::space::{Budget, DiskMonitor};
+use pocketmesh_home::{Home, Storage, layout::Entry};
+use pocketmesh_io::{now, spawn, spawn_blocking};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Peer, Record, RecordId, settlement::StoreId};
@@ -27,7 +26,6 @@ use pocketmesh_store::{
 };
 use pocketmesh_types::{Instant, JobId, size::Size};
 use retention::{Ages, Item, Stock, Why};
-use space::{Budget, DiskMonitor};
 use std::{sync::Arc, time::Duration};
 
 /// How long an upload may wait for its job, which may have others to send or a question to ask.
@@ -99,7 +97,7 @@ impl Disk {
     }
 
     pub fn append_credit(&mut self, id: StoreId, content: Content) {
-        self.journal.append_credit(id, wall(), content);
+        self.journal.append_credit(id, now(), content);
     }
 
     pub fn append_note(&mut self, job: JobId, note: Note) {

@@ -12,7 +12,7 @@ pub use requests::Request;
 
 use crate::{
     blobs::{FetchEnded, Holders},
-    clock::{Clock, wall},
+    clock::Clock,
     compute::{
         Compute,
         misses::judges::{Arrival, Pending},
@@ -26,7 +26,6 @@ use crate::{
     device::Enforcer,
     disk::{Disk, Written},
     grants::{GrantFiles, removals::Removals},
-    home::Home,
     journal::Stored,
     measures::Measuring,
     services::{self, Services},
@@ -39,7 +38,8 @@ use crate::{
 use futures::future::BoxFuture;
 use gossip::RawGossip;
 use mesh::Mesh;
-use pocketmesh_io::is_shortage;
+use pocketmesh_home::Home;
+use pocketmesh_io::{is_shortage, now};
 use pocketmesh_network::{Event, Events};
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
 use pocketmesh_store::journal;
@@ -67,7 +67,7 @@ pub struct EventSources {
     prepared: mpsc::Receiver<Prepared>,
     fetched: mpsc::Receiver<FetchEnded>,
     requests: mpsc::Receiver<Request>,
-    services: mpsc::Receiver<services::Request>,
+    services: mpsc::Receiver<pocketmesh_host::Request>,
 }
 
 /// Joins the protocol with the parts of the daemon that carry out its effects.
@@ -114,7 +114,7 @@ pub enum LoopError {
 impl Driver {
     /// Tells the protocol what it needs to go on where the last run has ended.
     async fn resume(&mut self, sources: &mut EventSources) -> Result<(), LoopError> {
-        self.tell(Input::WallClock(wall())).await;
+        self.tell(Input::WallClock(now())).await;
         let measured = self.measuring.restore();
         self.tell(measured).await;
         self.report_losses().await;
@@ -127,7 +127,7 @@ impl Driver {
         }
         let effects = self.peer.resume(self.clock.now());
         self.perform(effects).await;
-        self.services.running.custody.resume();
+        self.services.custody().resume();
         self.tell(self.measuring.remembered()).await;
         Ok(())
     }
@@ -231,7 +231,7 @@ impl Driver {
         self.disk.save_mark();
         self.disk.save_ages();
         self.rules.save_count();
-        self.services.running.relay.save();
+        self.services.relay().save();
         self.measuring.save(&self.peer);
         self.grants
             .save_hours(&self.peer, self.compute.native().runner());
@@ -262,7 +262,7 @@ impl Driver {
                     depth,
                 } => {
                     let auctions = &mut self.observer.auctions;
-                    auctions.on_published(wall(), self.peer.me(), near, &message);
+                    auctions.on_published(now(), self.peer.me(), near, &message);
                     self.mesh.publish(&message, near, depth).await;
                 }
                 Effect::Connect { peer, contacts } => self.mesh.connect(peer, contacts).await,
@@ -291,14 +291,10 @@ impl Driver {
                     self.compute
                         .perform(effect, &self.peer, self.home.config(), &mut self.grants);
                 }
-                Effect::Relay(effect) => self.services.running.relay.perform(effect),
-                Effect::Storage(effect) => self.services.running.storage.perform(effect),
-                Effect::Sites(effect) => self.services.running.sites.perform(effect),
-                Effect::Exit(effect) => self.services.running.exit.perform(effect, &self.peer),
-                Effect::Studies(effect) => self.services.running.studies.perform(effect),
+                Effect::Service(effect) => self.services.perform(&effect, &self.peer),
                 Effect::FormerMember { peer, reason } => {
                     tracing::info!(%peer, reason, "a device has lost its rights in the fleet");
-                    self.services.running.custody.pause_jobs_of(peer);
+                    self.services.custody().pause_jobs_of(peer);
                 }
                 Effect::Membership(effect) => {
                     if matches!(effect, protocol::membership::Effect::Members { .. }) {
@@ -501,7 +497,7 @@ impl Driver {
             }
             Event::Knock { peer, pass, reply } => {
                 let knock = self.mesh.on_knock(peer, pass, reply);
-                self.tell(Input::WallClock(wall())).await;
+                self.tell(Input::WallClock(now())).await;
                 self.tell(knock).await;
             }
             Event::Learned { peer, via } => {

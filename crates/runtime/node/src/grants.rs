@@ -6,12 +6,9 @@
 pub(crate) mod hours;
 pub(crate) mod lists;
 pub(crate) mod removals;
-mod table;
-
-pub use pocketmesh_protocol::grants::{Class, Grant, Kind};
-pub use table::{Row, Rows, Table, WrongResult};
 
 use hours::{Hours, Totals};
+use pocketmesh_home::grants::{Grant, Kind, Row, Rows, Table, WrongResult};
 use pocketmesh_native::{self as native, Runner, loans::Loan};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{

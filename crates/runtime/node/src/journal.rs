@@ -6,14 +6,12 @@ pub mod condense;
 pub mod replay;
 mod version_1;
 
-use crate::{
-    compute::{
-        results::batch,
-        story::{Note, Stories, Story},
-    },
-    home::{Home, KeyError, journal_context},
+use crate::compute::{
+    results::batch,
+    story::{Note, Stories, Story},
 };
 use checkpoint::Checkpoint;
+use pocketmesh_home::{Home, KeyError, journal_context};
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{

@@ -25,16 +25,10 @@
 //! | `compute` | inputs, executions, results and proofs of tasks |
 //! | `grants` | the table of who may do what on this device |
 //! | `blobs` | fetching and serving blobs |
-//! | `transfer` | the progress of a transfer, and the reason of a wait |
-//! | `admission` | the gate that keeps denied peers from all streams |
-//! | `home` | the key, the configuration and the layout of a data folder |
-//! | `answers` | building blocks for the handlers of requests |
 //! | `shortage` | which failures are this device's own, and so mean waiting |
 //! | `statements` | opens sealed receipts and vouchers |
-//! | `clock` | the two clocks |
+//! | `clock` | the monotonic clock |
 
-mod admission;
-mod answers;
 mod blobs;
 mod clock;
 mod compute;
@@ -45,28 +39,24 @@ mod disk;
 mod driver;
 pub mod folder;
 pub mod grants;
-pub mod home;
 mod journal;
 mod measures;
 mod run;
 mod services;
 mod shortage;
 mod statements;
-mod transfer;
 mod views;
 
 pub use blobs::machine_code;
 pub use compute::{local, misses, proofs, sandbox, sent::INDEXED_TASKS_MAX, split::SEGMENT_BYTES};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::{inspect_rules, read_device_log, words::of_rule as pause_of};
-pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};
+pub use disk::{network::open_in_network, set_aside::lost_journals, upgrade};
 pub use driver::LoopError;
-pub use home::Home;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
 pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_device as sensing;
-pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_sites::{
@@ -77,10 +67,17 @@ pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::exit::consent as exit_consent;
 pub use services::sharing::shares::ModelShares;
-pub use services::site_words;
 pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
 pub use services::storage::unfinished::BackupMark;
-pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
+pub use services::{chain, custody::Custody, relay::Relay, sites::settings::Edge as EdgeSettings};
+pub use services::{
+    sharing::Sharing,
+    sites::Sites,
+    storage::{
+        Storage,
+        settings::{Keep, keeping_restriction},
+    },
+    studies::Studies,
+};
 pub use views::{reasons, support, wallet};

@@ -3,14 +3,11 @@
 
 pub mod atlas;
 
-use crate::{
-    clock::wall,
-    credit::sellers::Sellers,
-    home::{Home, layout},
-};
+use crate::credit::sellers::Sellers;
 use atlas::Atlas;
 use pocketmesh_exit::log::day_of;
-use pocketmesh_io::{OnDamage, StateFile};
+use pocketmesh_home::{Home, layout};
+use pocketmesh_io::{OnDamage, StateFile, now};
 use pocketmesh_protocol::{
     Peer,
     measures::{Input, Saved},
@@ -83,7 +80,7 @@ impl Measuring {
     }
 
     pub fn on_executed(&mut self, took: Duration, fuel: Fuel) {
-        let today = self.computed.entry(day_of(wall())).or_default();
+        let today = self.computed.entry(day_of(now())).or_default();
         today.seconds += took.as_secs_f64();
         today.fuel += fuel.0 as f64;
         if self.computed.len() as u64 > DAYS {

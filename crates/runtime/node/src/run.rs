@@ -12,14 +12,16 @@ use crate::{
     control::{ControlServer, loopback},
     credit,
     device::Device,
-    disk::{peers, recover::recover, space::DiskMonitor, upgrade},
+    disk::{peers, recover::recover, upgrade},
     driver::{Opened, assemble},
-    home::{Home, mesh},
     services::{self, chain},
 };
 use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_api::Listener;
 use pocketmesh_blobs::{Durability, Store};
+use pocketmesh_home::services::{Change, announce};
+use pocketmesh_home::{Home, mesh, space::DiskMonitor};
+use pocketmesh_host::Declaration;
 use pocketmesh_io::spawn;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{Config, settlement::SettlementConfig};
@@ -58,6 +60,8 @@ pub struct Options {
     pub mdns: bool,
     /// Whether the device has nothing else to do than to work for others.
     pub dedicated: bool,
+    /// All services. The [relay](crate::Relay) and [custody](crate::Custody) must be among them.
+    pub services: Vec<Declaration>,
     /// Settles debts on a chain, if the owner joins one.
     pub chain: Option<Arc<dyn chain::Plugin>>,
     /// For tests: changes how tasks are executed.
@@ -133,7 +137,7 @@ async fn start_and_serve(
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
     network_config.is_closed = recovered.peer.membership().is_some();
-    network_config.streams = services::protocols(options.chain.is_some());
+    network_config.streams = services::protocols(&options.services, options.chain.is_some());
     network_config.rules = device.network_rules(&recovered.peer, home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
@@ -162,6 +166,7 @@ async fn start_and_serve(
         ahead,
         recovered,
         dedicated: options.dedicated,
+        services: options.services,
         chain: options.chain,
     });
     let server = ControlServer::new(&driver, handles, models);
@@ -205,7 +210,7 @@ fn withdraw_if_journal_lost(home: &Home) -> std::io::Result<()> {
     if home.journal().try_exists()? {
         return Ok(());
     }
-    services::on_journal_lost(home.dir())
+    announce(home.dir(), Change::JournalLost)
 }
 
 /// Reads programs and files from the store.

@@ -2,6 +2,7 @@
 
 use parking_lot::Mutex;
 use pocketmesh_io::BoxStream;
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     self as protocol, Config, Peer, Record,
     services::storage::{Effect, Input, KeepTerms, RentTerms},
@@ -181,7 +182,7 @@ impl Daemon {
                         self.machine.lock().journal.push(record);
                         self.send(protocol::Input::Stored { record: id });
                     }
-                    protocol::Effect::Storage(effect) => {
+                    protocol::Effect::Service(ServiceEffect::Storage(effect)) => {
                         self.tasks.lock().spawn(Arc::clone(&self).perform(effect));
                     }
                     // Nobody pays here.

@@ -1,13 +1,12 @@
 //! Tells the owner what follows from denying or removing a peer, above all for files.
 //! specs/protocol/admission.md.
 
-use crate::context::Context;
-use crate::{format::quantity, output};
 use pocketmesh_api::ClientError;
 use pocketmesh_api::fleet::GET_FLEET;
 use pocketmesh_api::keeping::{GET_KEEPING, Rental};
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::storage::{GET_STORAGE, KeeperState, Locker};
+use pocketmesh_cli::{context::Context, format::quantity, output};
 use pocketmesh_types::rental::{DAY, GRACE_MIN};
 use pocketmesh_types::{PeerId, size::Size};
 

@@ -1,7 +1,7 @@
 //! A progress bar for a transfer. Shown on a terminal only.
 
-use crate::context::Context;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use pocketmesh_cli::context::Context;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 

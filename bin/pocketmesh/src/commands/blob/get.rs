@@ -2,12 +2,12 @@
 
 use super::bar::Bar;
 use super::target::Target;
-use crate::context::Context;
-use crate::job::sources::remote::{self, Got};
-use crate::outcome::Error;
-use crate::{output, system::wait, ui::activity::Activity};
 use pocketmesh_api::blob::GET_BLOB;
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{
+    context::Context, outcome::Error, output, system::wait, ui::activity::Activity,
+};
+use pocketmesh_home::Size;
+use pocketmesh_jobs::sources::remote::{self, Got};
 use pocketmesh_types::{BlobId, PeerId};
 use std::path::PathBuf;
 

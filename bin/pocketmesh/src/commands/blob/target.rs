@@ -1,12 +1,10 @@
 //! The file of `blob get -o`. It is opened before anything is fetched, and holds the whole blob or
 //! what it held before.
 
-use crate::outcome::Error;
-use crate::system::fresh_folder::parent;
-use crate::ui::transfer;
 use futures::StreamExt;
 use indicatif::ProgressBar;
 use pocketmesh_api::{Client, blob::GET_BLOB};
+use pocketmesh_cli::{outcome::Error, system::fresh_folder::parent, ui::transfer};
 use pocketmesh_types::BlobId;
 use std::fs::{self, File, Permissions};
 use std::io;

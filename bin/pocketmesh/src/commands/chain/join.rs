@@ -2,16 +2,18 @@
 
 use super::show;
 use crate::cli::chain::{self as cli, DevnetLimits, Terms};
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::system::wait;
-use crate::ui::activity::Activity;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
 use pocketmesh_chain::contracts::Contracts;
 use pocketmesh_chain::devnet::{Devnet, Limits};
 use pocketmesh_chain::folder::{self, Folder, FolderError, Settings};
 use pocketmesh_chain::key::PaymentKey;
 use pocketmesh_chain::{Address, Tokens};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    system::wait,
+    ui::activity::Activity,
+};
 use serde_json::json;
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio::net::TcpListener;
@@ -41,9 +43,9 @@ pub async fn devnet(context: &Context, port: u16, limits: DevnetLimits) -> Outco
         no_logs: limits.no_events,
     });
     if context.json {
-        crate::output::json_line(&json!({ "rpc": url, "vault": vault }))?;
+        pocketmesh_cli::output::json_line(&json!({ "rpc": url, "vault": vault }))?;
     } else {
-        crate::output::text(format!(
+        pocketmesh_cli::output::text(format!(
             "this devnet is gone when you stop it, and its tokens have no value\n\
              a data folder can join only one vault, ever, so use folders that you can spare:\n\
              pocketmesh chain join {vault} --rpc {url}"
@@ -138,7 +140,7 @@ pub fn enter(context: &Context, source: Source, terms: Terms) -> Result<Settings
         .map_err(Error::failed)?;
     drop(activity);
     if let Some(doubt) = doubt {
-        crate::output::note(doubt.to_string());
+        pocketmesh_cli::output::note(doubt.to_string());
     }
     Ok(settings)
 }

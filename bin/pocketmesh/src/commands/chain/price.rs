@@ -1,11 +1,13 @@
 //! `price index`: what this peer has paid and earned in the last day, beside a cloud's prices.
 
 use super::show;
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::outcome::{Error, Outcome};
-use crate::{format::quantity, system::wait};
 use pocketmesh_chain::prices::{Index, Usage};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, table::Table},
+    outcome::{Error, Outcome},
+    system::wait,
+};
 use pocketmesh_node::credit::history::{self, Row};
 use pocketmesh_types::Service;
 use std::time::Duration;

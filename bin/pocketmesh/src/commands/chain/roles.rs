@@ -4,17 +4,19 @@
 
 use super::{EVENTS_WITHIN, act, events, open, show, utc};
 use crate::cli::chain::{Invest, Positions, Refer};
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::outcome::{Error, Outcome};
-use crate::output;
-use crate::ui::question;
 use pocketmesh_chain::contracts::{PACKAGES_DISCLOSURE, POSITIONS_DISCLOSURE, hash_of};
 use pocketmesh_chain::wallet::{
     Action, Wallet, WalletError, packages::Packages, positions::Auctions, referral::Referral,
     report::Report,
 };
 use pocketmesh_chain::{B256, Tokens};
+use pocketmesh_cli::{
+    context::Context,
+    format::table::Table,
+    outcome::{Error, Outcome},
+    output,
+    ui::question,
+};
 use std::time::Duration;
 
 /// Runs a command of `invest`.

@@ -3,14 +3,16 @@
 use super::join::{self, Source};
 use super::open_in;
 use crate::cli::chain::Terms;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::activity::Activity;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET};
 use pocketmesh_chain::devnet::Devnet;
 use pocketmesh_chain::folder::{self, Folder};
 use pocketmesh_chain::wallet::{Action, WalletError};
 use pocketmesh_chain::{Address, Tokens};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    ui::activity::Activity,
+};
 use pocketmesh_io::{Spawned, spawn, spawn_blocking};
 use std::{net::SocketAddr, path::Path};
 use tokio::net::TcpListener;
@@ -37,7 +39,7 @@ impl TestChain {
         let (devnet, vault) = opened.map_err(Error::failed)?.map_err(Error::failed)?;
         let server = spawn(async {
             if let Err(error) = devnet.serve(listener).await {
-                crate::output::note(format!("warning: the chain has stopped: {error}"));
+                pocketmesh_cli::output::note(format!("warning: the chain has stopped: {error}"));
             }
         });
         Ok(Self {

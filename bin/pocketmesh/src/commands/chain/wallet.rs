@@ -2,14 +2,17 @@
 
 use super::{act, events, open, show, utc};
 use crate::cli::chain::Wallet;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::table, output, peers::which_peer};
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::wallet::Action;
 use pocketmesh_chain::wallet::funds::{Cashing, Funds, Unpaid};
 use pocketmesh_chain::wallet::history::Movement;
+use pocketmesh_cli::{
+    context::Context,
+    format::table,
+    outcome::{Error, Exit, Outcome},
+    output, which_peer,
+};
 use pocketmesh_types::PeerId;
 use serde_json::json;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Tells a person what an answer waits for, and what was uploaded for it.
 
-use crate::commands::run::{progress::transfer_line, upload};
-use crate::{context::Context, format::terminal::one_line, ui::activity::Activity};
 use pocketmesh_api::{JobSummary, job::DESCRIBE_JOB};
+use pocketmesh_cli::{context::Context, format::terminal::one_line, ui::activity::Activity};
+use pocketmesh_jobs::run::{progress::transfer_line, upload};
 use pocketmesh_types::JobId;
 use std::time::Duration;
 

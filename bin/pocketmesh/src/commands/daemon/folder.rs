@@ -3,11 +3,9 @@
 //! It is locked before anything is created in it, and stays locked. So two daemons that start at
 //! once cannot get in each other's way, and one that fails to start removes only what it has made.
 
-use crate::context::Context;
-use crate::device::unsealed;
-use crate::outcome::Error;
-use pocketmesh_node::home::{InitError, InitOptions, confirm_network};
-use pocketmesh_node::{FolderLock, Home, lock_folder, open_in_network};
+use pocketmesh_cli::{context::Context, outcome::Error, unsealed};
+use pocketmesh_home::{Home, InitError, InitOptions, confirm_network};
+use pocketmesh_node::{FolderLock, lock_folder, open_in_network};
 use std::ffi::OsString;
 use std::fs;
 use std::io;

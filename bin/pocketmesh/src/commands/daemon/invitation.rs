@@ -1,7 +1,7 @@
 //! The command with which others join the mesh of a daemon.
 
 use pocketmesh_api::mesh::Scope;
-use pocketmesh_node::home::{Config, address::scope};
+use pocketmesh_home::{Config, address::scope};
 
 /// The lines for a daemon that `listens` on these addresses. `None` if it has no address.
 pub fn lines(config: &Config, listens: &[String]) -> Option<String> {

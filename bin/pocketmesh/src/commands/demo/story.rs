@@ -1,14 +1,15 @@
 //! What the demo prints: few lines, of at most 80 columns.
 
 use super::{ANIMATION, PICTURE, REQUESTER, Replay, Round};
-use crate::context::Context;
-use crate::format::quantity;
-use crate::format::table::Table;
-use crate::outcome::Error;
-use crate::output;
 use crate::peers::mesh::{Books, Child, Mesh};
 use pocketmesh_api::{CheckedBy, WorkerRow};
 use pocketmesh_bench::mandelbrot::TILES;
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, table::Table},
+    outcome::Error,
+    output,
+};
 use pocketmesh_node::sabotage::Sabotage;
 use pocketmesh_types::{PeerId, Regime};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! One thing that `doctor` checked.
 
-use crate::format::terminal::one_line;
 use console::Style;
+use pocketmesh_cli::format::terminal::one_line;
 use pocketmesh_node::reasons;
 use serde::Serialize;
 use std::fmt;

@@ -1,10 +1,8 @@
 //! Checks the data folder's permissions, the disk, and the shared cores and memory.
 
 use super::finding::Finding;
-use crate::format::quantity;
-use pocketmesh_node::Home;
-use pocketmesh_node::home::{Provide, Size, Storage};
-use pocketmesh_node::space::DiskSpace;
+use pocketmesh_cli::format::quantity;
+use pocketmesh_home::{Home, Provide, Size, Storage, space::DiskSpace};
 use pocketmesh_types::limits::{DEFAULT_TASK_MEMORY_BYTES, TASK_MEMORY_BYTES_MAX};
 use pocketmesh_types::text::quoted;
 use std::os::unix::fs::PermissionsExt;

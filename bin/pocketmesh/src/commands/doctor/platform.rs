@@ -1,7 +1,7 @@
 //! What the operating system denies to executors. On most desktops there is nothing to report.
 
 use super::finding::Finding;
-use pocketmesh_node::home::{Sandbox, SandboxExecutor};
+use pocketmesh_home::{Sandbox, SandboxExecutor};
 use pocketmesh_node::sandbox::{Platform, has_address_space_for};
 use std::process::Command;
 

@@ -1,13 +1,14 @@
 //! Checks whether other devices can connect to this one.
 
 use super::finding::Finding;
-use crate::{context::Context, device::reach};
+use crate::device::reach;
 use pocketmesh_api::{
     Status,
     mesh::{GET_MESH, Scope},
     reason::mesh::MEMBER_UNREACHED,
 };
-use pocketmesh_node::home::{Config, address::scope};
+use pocketmesh_cli::context::Context;
+use pocketmesh_home::{Config, address::scope};
 use pocketmesh_types::Nat;
 
 /// Says what stands between this device and the internet, and which relays help.

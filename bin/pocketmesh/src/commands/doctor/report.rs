@@ -5,14 +5,17 @@
 use super::finding::Verdict;
 use super::{platform, sandbox};
 use crate::commands::provide::rule;
-use crate::context::Context;
-use crate::format::{local_time, table::Table, terminal::one_line};
-use crate::outcome::{Exit, Outcome};
-use crate::output;
 use pocketmesh_api::rules::CHECK_RULES;
+use pocketmesh_cli::{
+    context::Context,
+    format::{local_time, table::Table, terminal::one_line},
+    outcome::{Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Size;
 use pocketmesh_node::sensing::log::{Entry, Event};
 use pocketmesh_node::sensing::{Battery, Reason, total_memory};
-use pocketmesh_node::{home::Size, inspect_rules, pause_of, read_device_log};
+use pocketmesh_node::{inspect_rules, pause_of, read_device_log};
 use pocketmesh_types::text::span;
 use serde::Serialize;
 use std::{env::consts, fs, num::NonZero, path::Path, thread, time::Duration};

@@ -2,10 +2,11 @@
 
 use super::finding::Finding;
 use crate::commands::provide::{ignored_settings, rule};
-use crate::context::Context;
 use crate::device::reach::OFFLINE;
 use pocketmesh_api::{RuleCheck, rules::CHECK_RULES};
-use pocketmesh_node::{Home, inspect_rules};
+use pocketmesh_cli::context::Context;
+use pocketmesh_home::Home;
+use pocketmesh_node::inspect_rules;
 use pocketmesh_types::mode::Mode;
 
 /// The name of the finding that says whether the rules allow sharing.

@@ -2,12 +2,14 @@
 
 use super::finding::Finding;
 use super::{platform, seals};
-use crate::format::quantity::grouped;
-use crate::format::spending::{TYPICAL_SECONDS, are_gifts};
 use pocketmesh_api::Builtin;
+use pocketmesh_cli::format::{
+    quantity::grouped,
+    spending::{TYPICAL_SECONDS, are_gifts},
+};
+use pocketmesh_home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::DEFAULT_CEILING;
-use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{self, LocalTask, Module};
 use pocketmesh_node::sandbox::Platform;
 use pocketmesh_types::Price;

@@ -1,8 +1,7 @@
 //! What `exec` reports besides the program's output, as text and as JSON.
 
-use crate::format::quantity;
-use crate::format::terminal::one_line;
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::format::{quantity, terminal::one_line};
+use pocketmesh_home::Size;
 use pocketmesh_node::local::{LocalFile, LocalRun};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Hash, Outcome, Output, ProfileId};

@@ -1,13 +1,14 @@
 //! `exec --job`: fetches a task of a job with everything that it read there.
 
 use crate::cli::Exec;
-use crate::context::Context;
-use crate::job::program::Program;
-use crate::job::script::{Packages, Script};
-use crate::outcome::Error;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB, builtin::Runtime};
+use pocketmesh_cli::{context::Context, outcome::Error};
+use pocketmesh_jobs::{
+    program::Program,
+    script::{Packages, Script},
+};
 use pocketmesh_node::local::{LocalFile, LocalRun, RepeatedTask};
 use pocketmesh_types::tree::Tree;
 use pocketmesh_types::{Lookups, Outcome, Output};

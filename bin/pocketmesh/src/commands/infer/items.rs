@@ -2,12 +2,14 @@
 //! here, because a task would take any bytes for a text.
 
 use super::lines::{is_clean_file, lines_of, name, open};
-use crate::job::inputs::InputArgs;
-use crate::job::sources::{self, Source};
-use crate::outcome::Error;
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
 use pocketmesh_api::{Client, Model, ModelKind, Split, model::Prompts};
+use pocketmesh_cli::outcome::Error;
+use pocketmesh_jobs::{
+    inputs::InputArgs,
+    sources::{self, Source},
+};
 use pocketmesh_models::embed;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use pocketmesh_text::Item;

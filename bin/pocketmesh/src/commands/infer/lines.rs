@@ -1,9 +1,9 @@
 //! Reads the lines of a file, of standard input or of a blob, however they were saved.
 
-use crate::job::sources::Source;
-use crate::outcome::Error;
 use futures::StreamExt;
 use pocketmesh_api::{Chunks, Client, blob::GET_BLOB};
+use pocketmesh_cli::outcome::Error;
+use pocketmesh_jobs::sources::Source;
 use pocketmesh_text::{Items, Limit};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};

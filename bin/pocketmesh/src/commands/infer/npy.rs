@@ -1,7 +1,8 @@
 //! Writes rows of floats in numpy's format, version 1.0.
 
-use crate::{commands::run::row, context::Context, outcome::Error};
+use pocketmesh_cli::{context::Context, outcome::Error};
 use pocketmesh_io::atomic_file::{Access, PendingFile};
+use pocketmesh_jobs::run::row;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

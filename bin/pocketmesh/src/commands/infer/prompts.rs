@@ -1,12 +1,12 @@
 //! Lets the daemon count the tokens of long prompts, so that their job gets the context it needs.
 
 use crate::cli::Sizing;
-use crate::outcome::Error;
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::model::{Plan, Prompts};
 use pocketmesh_api::result::{GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{Client, ResultScope, Split, blob::PUT_BLOB, job::FOLLOW_JOB};
 use pocketmesh_api::{quote::QUOTE_JOB, submit::SUBMIT_JOB};
+use pocketmesh_cli::outcome::Error;
 
 /// Adds lines to `prompts`.
 pub async fn measure(client: &Client, prompts: &mut Prompts, lines: &str) {

@@ -5,18 +5,28 @@ use super::answers::Flaws;
 use super::lines::{lines_of, name, open};
 use super::{Form, npy, show_ending};
 use crate::cli::Infer;
-use crate::commands::{model::shared, run::row, storage::jobs as stored};
-use crate::context::Context;
-use crate::job::inputs::InputArgs;
-use crate::job::sources::{self, Source};
-use crate::outcome::{Error, Outcome};
-use crate::system::fresh_folder::{FreshFolder, NewFile};
-use crate::ui::activity::Activity;
-use crate::{format::quantity, output, system::wait};
+use crate::commands::model::shared;
 use futures::TryStreamExt;
 use pocketmesh_api::ClientError;
 use pocketmesh_api::sharing::{
     ASK_SHARED, AskShared, AskUpdate, Basis, LINE_BYTES_MAX, SharedModel,
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Error, Outcome},
+    output,
+    system::{
+        fresh_folder::{FreshFolder, NewFile},
+        wait,
+    },
+    ui::activity::Activity,
+};
+use pocketmesh_jobs::{
+    inputs::InputArgs,
+    run::row,
+    sources::{self, Source},
+    staged,
 };
 use pocketmesh_types::{Hash, JobId};
 use serde::Deserialize;
@@ -67,7 +77,7 @@ pub async fn run(
     let request = request(model, args)?;
     let input = Input::read(context, args, sources, form).await?;
     let mut path = args.options.value("--output").map(PathBuf::from);
-    if path.iter().any(|it| stored::output(context, it).is_some()) {
+    if path.iter().any(|it| staged::output(context, it).is_some()) {
         return Err(Error::usage(
             "a shared model's answers go to this disk: name a folder",
         ));

@@ -1,6 +1,6 @@
 //! Counts the items that had no whole answer, and names the first of them.
 
-use crate::format::terminal::one_line;
+use pocketmesh_cli::format::terminal::one_line;
 
 /// How many items are named, as many as failed tasks are.
 const NAMED_MAX: usize = 5;

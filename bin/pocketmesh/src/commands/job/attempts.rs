@@ -1,17 +1,22 @@
 //! `job attempts`: each run of a native job's tasks, and what it has left.
 
 use crate::cli;
-use crate::commands::run::{self, follow::snapshot};
-use crate::context::Context;
-use crate::format::{quantity, table::Table, terminal::one_line};
-use crate::job::{attempts, live, result_folder::task_files};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use crate::system::fresh_folder::FreshFolder;
 use futures::TryStreamExt;
 use pocketmesh_api::attempt::Attempt;
 use pocketmesh_api::{Chunk, Client, TaskStream, blob::GET_BLOB};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, table::Table, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::fresh_folder::FreshFolder,
+};
+use pocketmesh_home::Size;
+use pocketmesh_jobs::{
+    attempts, live,
+    result_folder::task_files,
+    run::{self, follow::snapshot},
+};
 use pocketmesh_types::{Folder, Output};
 use std::time::Duration;
 

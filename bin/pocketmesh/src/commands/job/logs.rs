@@ -5,15 +5,21 @@
 //! checks a native task, so that appears while it runs.
 
 use crate::cli::Logs;
-use crate::commands::run::follow::{next_snapshot, snapshot};
-use crate::context::Context;
-use crate::job::{live::Live, retracted};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunk, Client, Retracted, TaskStream};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_jobs::{
+    live::Live,
+    retracted,
+    run::follow::{next_snapshot, snapshot},
+};
 use serde_json::json;
 
 /// Prints the standard output and standard error of the tasks.

@@ -3,14 +3,18 @@
 mod repair;
 
 use crate::cli::Rerun;
-use crate::commands::run::{self, Begun, Then, Wanted, forecast::Forecast};
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::job::script::Script;
-use crate::outcome::{Error, Outcome};
-use crate::ui::activity::Activity;
 use pocketmesh_api::Origin;
 use pocketmesh_api::task::RERUN_JOB;
+use pocketmesh_cli::{
+    context::Context,
+    format::terminal::one_line,
+    outcome::{Error, Outcome},
+    ui::activity::Activity,
+};
+use pocketmesh_jobs::{
+    run::{self, Begun, Then, Wanted, forecast::Forecast},
+    script::Script,
+};
 use repair::{Earlier, Repair};
 
 /// How many changed files a line names.

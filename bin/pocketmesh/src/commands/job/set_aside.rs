@@ -1,12 +1,15 @@
 //! Jobs that the daemon's journal does not know, and whose results it has set aside.
 
-use crate::context::Context;
-use crate::job::result_folder::ResultFolder;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use pocketmesh_api::{Client, ClientError, Code, JobDetail, ResultScope, reason};
-use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, status::GET_STATUS};
-use pocketmesh_node::reasons;
+use pocketmesh_api::{
+    Client, ClientError, Code, JobDetail, ResultScope, job::DESCRIBE_JOB, reason,
+    result::GET_STDOUT, status::GET_STATUS,
+};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_jobs::result_folder::ResultFolder;
 use pocketmesh_types::JobId;
 
 /// The job that a person has named.
@@ -37,7 +40,7 @@ pub async fn find(client: &Client, job: &str) -> Result<Found, Error> {
                         reason::damage::JOURNAL_DAMAGED,
                     ])
                 }) {
-                    Some(finding) => error.advise(reasons::line(finding)),
+                    Some(finding) => error.advise(reason::line(finding)),
                     None => error,
                 },
             )
@@ -70,7 +73,7 @@ pub async fn get(context: &Context, id: JobId, folder: Option<ResultFolder>) -> 
     }
     for finding in client.call(GET_STATUS, ()).await?.damage {
         if finding.is(reason::damage::RESULTS_LOST) && finding.text.contains(&id.short()) {
-            context.note(reasons::line(&finding));
+            context.note(reason::line(&finding));
         }
     }
     context.note(format!(

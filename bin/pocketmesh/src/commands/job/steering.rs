@@ -1,11 +1,15 @@
 //! `job pause`, `job resume` and `job stop`.
 
-use crate::commands::run::{command, follow::snapshot, progress::Progress, state_name};
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::quantity, output, system::wait};
 use pocketmesh_api::job::{PAUSE_JOB, RESUME_JOB, STOP_JOB};
 use pocketmesh_api::{JobState, JobSummary, ResumeJob, StopJob, status::GET_STATUS};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::wait,
+};
+use pocketmesh_jobs::run::{command, follow::snapshot, progress::Progress, state_name};
 use pocketmesh_types::Credits;
 use std::time::Duration;
 

@@ -1,14 +1,18 @@
 //! What the `job` commands do with the id of detached steps. specs/guides/job-files.md §3.
 
 use crate::cli::Job;
-use crate::commands::run::{command, row};
-use crate::context::{Context, Custodian};
-use crate::format::table::Table;
-use crate::format::{quantity, terminal::one_line};
-use crate::job::custody;
-use crate::outcome::Error;
-use crate::{output, system::wait};
 use pocketmesh_api::custody::{End, LIST_STEPS, REMOVE_STEPS, STOP_STEPS, Steps};
+use pocketmesh_cli::{
+    context::{Context, Custodian},
+    format::{quantity, table::Table, terminal::one_line},
+    outcome::Error,
+    output,
+    system::wait,
+};
+use pocketmesh_jobs::{
+    custody,
+    run::{command, row},
+};
 use pocketmesh_types::JobId;
 use std::time::Duration;
 

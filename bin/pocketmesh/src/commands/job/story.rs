@@ -1,14 +1,24 @@
 //! `job story`: how a job found its workers, who checked whom, and who was paid.
 
-use crate::commands::{peers::via, run::state_text};
-use crate::context::Context;
-use crate::format::quantity::{count, nano};
-use crate::format::{spending, table::Table, terminal::one_line};
-use crate::outcome::{Exit, Outcome};
-use crate::output;
-use pocketmesh_api::story::{GET_STORY, Participant, Story};
-use pocketmesh_api::{JobDetail, WorkerState, job::DESCRIBE_JOB};
-use pocketmesh_node::reasons;
+use crate::commands::peers::via;
+use pocketmesh_api::{
+    JobDetail, WorkerState,
+    job::DESCRIBE_JOB,
+    reason,
+    story::{GET_STORY, Participant, Story},
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        quantity::{count, nano},
+        spending,
+        table::Table,
+        terminal::one_line,
+    },
+    outcome::{Exit, Outcome},
+    output,
+};
+use pocketmesh_jobs::run::state_text;
 
 /// The checkers of one worker that are named.
 const CHECKERS_SHOWN: usize = 5;
@@ -37,7 +47,7 @@ fn page(detail: &JobDetail, story: &Story) -> String {
         state_text(job)
     );
     for finding in &job.warnings {
-        text += &format!("warning: {}\n", one_line(&reasons::line(finding)));
+        text += &format!("warning: {}\n", one_line(&reason::line(finding)));
     }
     if detail.not_kept.iter().any(|field| field == "workers") {
         text +=

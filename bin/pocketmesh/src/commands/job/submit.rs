@@ -4,19 +4,23 @@ mod detached;
 mod earlier;
 
 use crate::cli::Submit;
-use crate::commands::run::{self, Plan};
-use crate::commands::storage::jobs as stored;
-use crate::context::Context;
-use crate::format::quantity;
-use crate::job::inputs::InputArgs;
-use crate::job::job_files::{self, Step};
-use crate::job::program::Program;
-use crate::job::result_folder::ResultFolder;
-use crate::job::script::Packages;
-use crate::job::sources::Source;
-use crate::outcome::{Error, Exit, Outcome};
 use earlier::EarlierSteps;
 use pocketmesh_api::{Chance, RefutedClaim, job::DESCRIBE_JOB};
+use pocketmesh_cli::{
+    context::Context,
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+};
+use pocketmesh_jobs::{
+    inputs::InputArgs,
+    job_files::{self, Step},
+    program::Program,
+    result_folder::ResultFolder,
+    run::{self, Plan},
+    script::Packages,
+    sources::Source,
+    staged,
+};
 use pocketmesh_types::JobId;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf, absolute};
@@ -174,7 +178,7 @@ fn apply_flags(context: &Context, args: &Submit, steps: &mut [Step]) -> Result<(
         }
     }
     if let (Some(output), Some(last)) = (&args.output, steps.last_mut()) {
-        last.run.output = Some(match stored::output(context, output) {
+        last.run.output = Some(match staged::output(context, output) {
             Some(_) => output.clone(),
             None => absolute(output).map_err(Error::usage)?,
         });
@@ -193,7 +197,7 @@ fn enter_folder_of(context: &Context, file: &Path, steps: &mut [Step]) -> Result
     };
     // Messages name these folders to a person who is somewhere else.
     for output in steps.iter_mut().flat_map(|step| &mut step.run.output) {
-        if stored::output(context, output).is_none() {
+        if staged::output(context, output).is_none() {
             *output = folder.join(&*output);
         }
     }
@@ -211,7 +215,7 @@ fn check(
     let mut files = BTreeSet::new();
     let mut outputs = BTreeSet::new();
     for (number, step) in (1..).zip(steps) {
-        files.extend(check_inputs(step, &outputs, packages)?);
+        files.extend(check_inputs(context, step, &outputs, packages)?);
         let place = step.places.of("output");
         let Some(output) = &step.run.output else {
             if number < steps.len() {
@@ -220,7 +224,7 @@ fn check(
             }
             continue;
         };
-        if stored::output(context, output).is_none() {
+        if staged::output(context, output).is_none() {
             ResultFolder::begin(output).map_err(|error| error.at(place))?;
         }
         let output = absolute(output).map_err(Error::usage)?;
@@ -234,6 +238,7 @@ fn check(
 
 /// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
 fn check_inputs(
+    context: &Context,
     Step { run, places }: &Step,
     outputs: &BTreeSet<PathBuf>,
     packages: Packages,
@@ -245,7 +250,7 @@ fn check_inputs(
         files.extend(program.files(check));
     }
     let mut present = run.input.clone();
-    present.retain(|input| stored::input(input).is_none());
+    present.retain(|input| staged::input(context, input).is_none());
     present.retain(|input| !InputArgs::may_read(input, outputs));
     let inputs = InputArgs::new(&present)
         .and_then(|inputs| inputs.find(&[], u64::MAX))

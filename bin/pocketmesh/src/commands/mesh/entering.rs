@@ -2,15 +2,14 @@
 //! exist to a daemon that is connected.
 
 use super::members::is_alone;
-use crate::cli::{Daemon, Device};
-use crate::commands::daemon::{self, Folder};
-use crate::context::Context;
-use crate::outcome::Error;
-use crate::ui::activity::Activity;
+use crate::cli::Device;
+use crate::commands::daemon::Folder;
 use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};
-use pocketmesh_node::{Home, home::Config};
+use pocketmesh_cli::background;
+use pocketmesh_cli::{args::Daemon, context::Context, outcome::Error, ui::activity::Activity};
+use pocketmesh_home::{Config, Home};
 use pocketmesh_types::Exclusion;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -70,7 +69,7 @@ pub async fn start(context: &Context, folder: Folder, bootstrap: &[String]) -> R
         bootstrap: bootstrap.to_vec(),
         ..Daemon::default()
     };
-    daemon::start(context, &args).await
+    background::start(context, &args).await
 }
 
 /// How an attempt to reach the members has ended.

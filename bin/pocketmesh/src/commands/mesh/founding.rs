@@ -4,13 +4,14 @@ use super::entering::{self, Arrival};
 use super::{leave, lookup, members::is_alone};
 use crate::cli::Founder;
 use crate::commands::identity;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
-use crate::ui::twelve_words::{self, Phrase};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::twelve_words::{self, Phrase},
+};
+use pocketmesh_home::{self as home, Home, address, device_name, mesh::MeshError, owner_name};
 use pocketmesh_io::Words;
-use pocketmesh_node::Home;
-use pocketmesh_node::home::{self, address, device_name, mesh::MeshError, owner_name};
 use serde_json::json;
 use std::{net::TcpListener, time::Duration};
 

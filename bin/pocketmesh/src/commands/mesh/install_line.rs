@@ -4,11 +4,10 @@
 //! trusts an edge or the network. specs/guides/install.md.
 
 use crate::commands::site::await_edge;
-use crate::context::Context;
-use crate::outcome::Error;
 use pocketmesh_api::mesh::Scope;
 use pocketmesh_api::site::{EdgeState, GET_SITES, LIST_SITE_FILES, Site};
-use pocketmesh_node::home::address;
+use pocketmesh_cli::{context::Context, outcome::Error};
+use pocketmesh_home::address;
 use pocketmesh_types::text::quoted;
 use std::net::SocketAddr;
 
@@ -84,7 +83,12 @@ async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> 
     let mut links = Vec::from_iter(serving.map(|edge| edge.url).filter(|url| is_plain(url)));
     if links.is_empty() {
         let program = &context.program;
-        let advice = match context.home()?.config().edge.listen {
+        let advice = match context
+            .home()?
+            .config()
+            .table::<pocketmesh_node::EdgeSettings>()
+            .listen
+        {
             Some(_) => format!(
                 "at home, forward the ports of this device's edge, and name their outer side with \
                  `{program} edge enable --public`"

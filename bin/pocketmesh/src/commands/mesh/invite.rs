@@ -3,15 +3,17 @@
 use super::{install_line::Installer, reply};
 use crate::cli::Invite;
 use crate::commands::admission::consequences;
-use crate::context::Context;
-use crate::format::quantity::utc;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::ui::{qr, question};
-use crate::{format::names, output};
 use pocketmesh_api::mesh::{self as api, GET_MESH, INVITE, MeshInvitation, Scope};
 use pocketmesh_api::status::{GET_STATUS, Reach};
 use pocketmesh_api::trust::listed;
-use pocketmesh_node::home::owner_name;
+use pocketmesh_cli::{
+    context::Context,
+    format::{names, quantity::utc},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{qr, question},
+};
+use pocketmesh_home::owner_name;
 use pocketmesh_types::text::count;
 use serde::Serialize;
 use serde_json::json;

@@ -5,20 +5,21 @@ use super::{leave, lookup, members::is_alone, reply};
 use crate::cli::Join;
 use crate::commands::daemon::{self, Folder};
 use crate::commands::{identity, service, test_tokens, trust};
-use crate::context::{Context, on_disk};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use crate::peers::mesh::NETWORK;
-use crate::ui::question;
 use pocketmesh_api::{
     Connect,
     mesh::{GET_MESH, Mesh},
     peer::ADD_BOOTSTRAP,
     reason::mesh::LOOKUP_SILENT,
 };
-use pocketmesh_node::Home;
-use pocketmesh_node::home::{
-    self, Config, Invitation, Profile, address, device_name, name_of_owner,
+use pocketmesh_cli::{
+    context::{Context, on_disk},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::question,
+};
+use pocketmesh_home::{
+    self as home, Config, Home, Invitation, Profile, address, device_name, name_of_owner,
 };
 use pocketmesh_types::text::count;
 use std::time::Duration;

@@ -1,14 +1,18 @@
 //! `mesh leave`, and the same step before a device enters another mesh.
 
-use crate::cli::Daemon;
 use crate::commands::{daemon, service};
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
 use crate::system::supervisor::Supervisor;
-use crate::{output, ui::question};
+use pocketmesh_cli::background;
+use pocketmesh_cli::{
+    args::Daemon,
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::question,
+};
+use pocketmesh_home::{self as home, EditError, Home, layout::MESH_KEY, mesh::MeshError};
 use pocketmesh_io::atomic_file;
-use pocketmesh_node::home::{self, EditError, layout::MESH_KEY, mesh::MeshError};
-use pocketmesh_node::{Home, lock_folder, open_in_network};
+use pocketmesh_node::{lock_folder, open_in_network};
 use pocketmesh_types::PeerId;
 use serde_json::json;
 use std::{fs, path::PathBuf};
@@ -35,7 +39,7 @@ impl Left {
         context.note("this device stays in its old mesh, with all its data");
         match self.service {
             Some(supervisor) => service::install(context, &*supervisor).await,
-            None if was_running => daemon::start(context, &Daemon::default()).await,
+            None if was_running => background::start(context, &Daemon::default()).await,
             None => Ok(()),
         }
     }
@@ -120,7 +124,12 @@ fn consequences(home: &Home) -> String {
         home.config().network,
         home::place_after_leaving(home).display()
     );
-    if home.config().keep.space.is_some() {
+    if home
+        .config()
+        .table::<pocketmesh_node::Keep>()
+        .space
+        .is_some()
+    {
         text += "\nwarning: others lose a copy of the files that it keeps: `keep leave` moves them first.";
     }
     if MESH_KEY.path(home.dir()).exists() {

@@ -1,9 +1,7 @@
 //! Offers the lookup in BitTorrent's hash table, and says what it means. specs/protocol/nat.md §7.
 
 use crate::commands::daemon::Folder;
-use crate::context::Context;
-use crate::outcome::Error;
-use crate::ui::question;
+use pocketmesh_cli::{context::Context, outcome::Error, ui::question};
 
 const OFFER: &str = "Members in different homes can find each other through BitTorrent's public \
     directory, where each leaves its addresses, encrypted. Strangers there see a device's internet \

@@ -1,8 +1,10 @@
 //! The list of a mesh's members, for people.
 
-use crate::format::quantity::about;
-use crate::format::table::{self, Table};
 use pocketmesh_api::mesh::{Gives, Mesh, MeshMember, MeshRole};
+use pocketmesh_cli::format::{
+    quantity::about,
+    table::{self, Table},
+};
 use pocketmesh_io::now;
 use pocketmesh_types::{UnixTime, text::count};
 use std::time::Duration;

@@ -2,12 +2,14 @@
 
 use super::entering;
 use crate::cli::Router;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::output;
 use pocketmesh_api::mesh::{EXCHANGE_REPLIES, Meeting, MeshReply};
 use pocketmesh_api::peer::LIST_PEERS;
-use pocketmesh_node::home::Invitation;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
+use pocketmesh_home::Invitation;
 use std::time::Duration;
 
 /// Both sides dial every 15 s.

@@ -1,11 +1,8 @@
 //! `model list --available`: the models that `crates/services/models/engine/peers` compares with transformers.
 
-use crate::context::Context;
-use crate::format::table::Table;
-use crate::outcome::Error;
-use crate::output;
 use pocketmesh_api::ModelKind::{self, Classify, Embed, Generate, Rerank};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{context::Context, format::table::Table, outcome::Error, output};
+use pocketmesh_home::Size;
 use serde_json::json;
 
 /// The name at the hub, the work, and the MiB of the download.

@@ -2,12 +2,14 @@
 
 use super::file::{self, is_model_file};
 use super::{hub::Repository, quantisation};
-use crate::format::terminal::one_line;
-use crate::job::sources::{self, Source};
-use crate::outcome::{Error, Exit};
-use crate::ui::activity::Activity;
+use pocketmesh_cli::{
+    format::terminal::one_line,
+    outcome::{Error, Exit},
+    ui::activity::Activity,
+};
+use pocketmesh_home::{Home, Size};
+use pocketmesh_jobs::sources::{self, Source};
 use pocketmesh_models::{hub, parts};
-use pocketmesh_node::{Home, home::Size};
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt;

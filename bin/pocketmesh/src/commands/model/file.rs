@@ -1,12 +1,11 @@
 //! Finds the model in a file or folder, and loads it as a task would.
 
 use super::quantisation;
-use crate::job::sources::{self, Source};
-use crate::outcome::Error;
-use crate::system::whole_file;
 use pocketmesh_api::{ModelDescription, ModelKind, model::Generation};
+use pocketmesh_cli::{outcome::Error, system::whole_file};
+use pocketmesh_home::Home;
+use pocketmesh_jobs::sources::{self, Source};
 use pocketmesh_models::{Kind, describe, describe_file, hub, parts};
-use pocketmesh_node::Home;
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, SHARED_FILE_BYTES_MAX};
 use std::fmt::Display;

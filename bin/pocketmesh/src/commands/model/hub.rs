@@ -1,10 +1,10 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
 use super::partial::{PIECE_BYTES_MAX, Partial};
-use crate::{format::progress, outcome::Error};
 use pocketmesh_api::transfer::Transfer;
+use pocketmesh_cli::{format::progress, outcome::Error};
+use pocketmesh_home::Size;
 use pocketmesh_io::{Activity, dns};
-use pocketmesh_node::home::Size;
 use serde::Deserialize;
 use std::cell::OnceCell;
 use std::fs;

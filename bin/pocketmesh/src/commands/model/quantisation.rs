@@ -1,6 +1,6 @@
 //! The names of GGUF's formats, and the file that `OWNER/NAME:Q4_K_M` means.
 
-use crate::outcome::Error;
+use pocketmesh_cli::outcome::Error;
 use pocketmesh_models::parts;
 use std::collections::BTreeSet;
 

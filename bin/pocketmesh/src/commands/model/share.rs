@@ -3,22 +3,28 @@
 
 mod server;
 
-use crate::cli::{Grantees, ShareModel};
-use crate::commands::run::row;
-use crate::context::Context;
-use crate::format::spending;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::outcome::Error;
-use crate::ui::activity::Activity;
-use crate::{format::quantity, output, peers::grants};
-use pocketmesh_api::submit::COMPILE_PROGRAMS;
-use pocketmesh_api::{JobPrograms, Limits, Model, ModelKind, model::Plan, rules::CHECK_RULES};
+use crate::cli::ShareModel;
 use pocketmesh_api::{
+    JobPrograms, Limits, Model, ModelKind,
     mesh::GET_MESH,
+    model::Plan,
+    reason,
+    rules::CHECK_RULES,
     sharing::{LIST_SHARES, OwnShare},
+    submit::COMPILE_PROGRAMS,
 };
-use pocketmesh_node::{ModelShares, home::Size, reasons};
+use pocketmesh_cli::{
+    args::Grantees,
+    context::Context,
+    format::{quantity, spending, table::Table, terminal::one_line},
+    grants,
+    outcome::Error,
+    output,
+    ui::activity::Activity,
+};
+use pocketmesh_home::Size;
+use pocketmesh_jobs::run::row;
+use pocketmesh_node::ModelShares;
 use pocketmesh_sharing::{Audience, Engine, Share, message::OFFERS_MAX};
 
 /// At the default price of jobs, a token of a model with so many weights costs about a nano-credit.
@@ -29,7 +35,7 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
     let Some(name) = &args.name else {
         return list(context).await;
     };
-    crate::commands::daemon::offer(context).await?;
+    pocketmesh_cli::background::offer(context).await?;
     let shares = shares(context)?;
     let earlier = shares.read();
     let plain = plain_name(name);
@@ -77,7 +83,7 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
     list(context).await?;
     explain(context, &name, &share, args.price.is_some())?;
     if let Some(pause) = rules.paused {
-        output::note(row("paused", reasons::line(&pause)));
+        output::note(row("paused", reason::line(&pause)));
     }
     Ok(())
 }

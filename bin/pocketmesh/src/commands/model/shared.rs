@@ -1,19 +1,21 @@
 //! The models that other devices share: lists them, and lets the owner choose one.
 
-use crate::commands::{api::ModelAccess, run::row};
-use crate::context::Context;
-use crate::format::spending::if_priced;
-use crate::format::table::Table;
-use crate::format::terminal::one_line;
-use crate::outcome::Error;
-use crate::ui::activity::Activity;
-use crate::{format::quantity, output, peers::grants, ui::question};
+use crate::commands::api::ModelAccess;
 use pocketmesh_api::sharing::{
     Basis, CHOOSE_SHARED, ChooseShared, FORGET_SHARED, ForgetShared, HolderState, LIST_SHARED,
     ListShared, ModelHolder, SharedModel, Target,
 };
 use pocketmesh_api::{ClientError, Model, ModelKind, model::LIST_MODELS};
-use pocketmesh_node::home::Size;
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, spending::if_priced, table::Table, terminal::one_line},
+    grants,
+    outcome::Error,
+    output,
+    ui::{activity::Activity, question},
+};
+use pocketmesh_home::Size;
+use pocketmesh_jobs::run::row;
 use pocketmesh_types::Hash;
 
 /// Asks the other devices, unless the `cached` list will do.
@@ -57,7 +59,7 @@ pub async fn target(context: &Context, name: &str, kind: ModelKind) -> Result<Ta
 
 /// `model use`
 pub async fn choose(context: &Context, name: &str, only: &[String]) -> Result<(), Error> {
-    crate::commands::daemon::offer(context).await?;
+    pocketmesh_cli::background::offer(context).await?;
     let mut listed = models(context, false).await?;
     let replaced = take_replaced(&mut listed, name);
     let mut model = find(context, listed, name)?;

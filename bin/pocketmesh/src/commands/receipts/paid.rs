@@ -1,11 +1,16 @@
 //! `receipts list`, `verify` and `export`: what was paid for jobs.
 
-use crate::context::Context;
-use crate::format::spending::REDEEMABLE;
-use crate::format::table::{self, Table};
-use crate::outcome::{Error, Exit, Outcome};
-use crate::system::whole_file;
-use crate::{format::quantity, output};
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        quantity,
+        spending::REDEEMABLE,
+        table::{self, Table},
+    },
+    outcome::{Error, Exit, Outcome},
+    output,
+    system::whole_file,
+};
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};

@@ -2,11 +2,14 @@
 
 use crate::cli::Replay;
 use crate::commands::exec::repeat;
-use crate::context::Context;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::terminal, output};
 use futures::TryStreamExt;
 use pocketmesh_api::sharing::{AnswerOf, GET_ANSWER_RECEIPT};
+use pocketmesh_cli::{
+    context::Context,
+    format::terminal,
+    outcome::{Error, Exit, Outcome},
+    output,
+};
 use pocketmesh_node::proofs::TaskReceipt;
 use serde_json::json;
 use std::path::Path;
@@ -37,7 +40,8 @@ async fn of_shared_model(context: &Context, job: &str, line: u64) -> Option<Task
 
 /// Runs the task of a receipt, and compares the outcomes.
 pub fn replay(context: &Context, args: &Replay) -> Outcome {
-    let bytes = crate::system::whole_file::read("the receipt", &args.file, super::EVIDENCE)?;
+    let bytes =
+        pocketmesh_cli::system::whole_file::read("the receipt", &args.file, super::EVIDENCE)?;
     let receipt = TaskReceipt::decode(&bytes).ok_or_else(|| {
         Error::usage(format!(
             "{} is not the receipt of a task: write one with `pocketmesh receipts export --task`",

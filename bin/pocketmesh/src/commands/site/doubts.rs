@@ -1,8 +1,8 @@
 //! What an owner should hear before a folder is published.
 
 use super::folder::{Folder, INDEX, LISTING_START, Source};
-use crate::{context::Context, format::terminal::one_line, outcome::Error, output};
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
+use pocketmesh_cli::{context::Context, format::terminal::one_line, outcome::Error, output};
 use pocketmesh_node::{site_hashed, site_rules};
 use std::{
     collections::BTreeSet,

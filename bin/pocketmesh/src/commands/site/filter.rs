@@ -1,7 +1,7 @@
 //! The owner's `--include` and `--exclude`: those that a site has, and those of this command.
 
-use crate::outcome::Error;
 use pocketmesh_backup::put::Patterns;
+use pocketmesh_cli::outcome::Error;
 use pocketmesh_types::site::SitePatterns;
 use std::path::Path;
 

@@ -1,11 +1,9 @@
 //! Which files of a folder become public, and the pages for a folder that has none.
 
 use super::filter::{Choice, Filter};
-use crate::{format::terminal::one_line, outcome::Error};
-use pocketmesh_node::{
-    Home,
-    site_rules::{NETLIFY, is_rule_file},
-};
+use pocketmesh_cli::{format::terminal::one_line, outcome::Error};
+use pocketmesh_home::Home;
+use pocketmesh_node::site_rules::{NETLIFY, is_rule_file};
 use pocketmesh_types::{limits, site::SitePatterns, size::Size, tree};
 use std::{
     collections::BTreeMap,

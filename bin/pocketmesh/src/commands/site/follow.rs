@@ -1,16 +1,16 @@
 //! Waits for the edges of a site, also through an outage.
 
 use super::{finds, has, is_served, show};
-use crate::{
-    context::Context,
-    format::{progress, terminal::one_line},
-    outcome::{Error, Outcome},
-    ui::activity::Activity,
-};
 use pocketmesh_api::{
     reason,
     site::{self as api, EdgeState, Site},
     transfer::Wait,
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{progress, terminal::one_line},
+    outcome::{Error, Outcome},
+    ui::activity::Activity,
 };
 use pocketmesh_types::site::SiteName;
 use std::time::{Duration, Instant};

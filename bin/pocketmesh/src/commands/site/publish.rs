@@ -5,21 +5,20 @@ use super::{
     folder::{self, Folder, INDEX, Source},
     follow::{self, is_settled},
 };
-use crate::format::spending::if_priced;
-use crate::{
-    cli::site::Publish,
-    context::Context,
-    format::{quantity, terminal::one_line},
-    job::sources,
-    outcome::{Error, Exit, Outcome},
-    output,
-    peers::which_peer,
-    ui::{activity::Activity, question::confirm, transfer, twelve_words},
-};
+use crate::cli::site::Publish;
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::site::{self as api, PublishSite};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, spending::if_priced, terminal::one_line},
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{activity::Activity, question::confirm, transfer, twelve_words},
+    which_peer,
+};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_jobs::sources;
 use pocketmesh_types::{
     BlobId, Hash, Output, PeerId, limits,
     site::{self, Domain, SiteName, SitePatterns},

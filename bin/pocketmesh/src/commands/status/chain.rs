@@ -1,7 +1,7 @@
 //! The lines of `status` about the chain.
 
-use crate::format::terminal::one_line;
 use pocketmesh_api::chain::ChainStatus;
+use pocketmesh_cli::format::terminal::one_line;
 use pocketmesh_types::text::count;
 
 /// Each line ends with a newline.

@@ -1,20 +1,20 @@
 //! The services in `status` and `doctor`. The daemon says what is wrong with them.
 
 use crate::commands::{edge, keep, storage};
-use crate::{
-    context::Context,
-    format::{quantity::count, terminal::one_line},
-    outcome::Error,
-};
 use pocketmesh_api::{
     Status,
     backup::LIST_BACKUPS,
     keeping::GET_KEEPING,
+    reason,
     sharing::LIST_SHARES,
     site::{CHECK_SITE, GET_EDGE, GET_SITES},
     study::GET_STUDIES,
 };
-use pocketmesh_node::{ServiceKind, reasons};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity::count, terminal::one_line},
+    outcome::Error,
+};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -24,20 +24,15 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// One line for each side of a service that is in use. Each begins with a newline.
 pub async fn lines(context: &Context) -> String {
-    let mut lines = Vec::new();
-    for kind in ServiceKind::ALL {
-        lines.extend(match kind {
-            ServiceKind::Storage => [files(context).await, keeping(context).await],
-            ServiceKind::Sites => [sites(context).await, hosting(context).await],
-            ServiceKind::Studies => [studies(context).await, None],
-            ServiceKind::Models => [models(context).await, None],
-            // The daemon's status has these, and jobs in custody count as jobs.
-            ServiceKind::Exit | ServiceKind::Relay | ServiceKind::Custody | ServiceKind::Chain => {
-                continue;
-            }
-        });
+    let mut lines = vec![files(context).await, keeping(context).await];
+    lines.extend([sites(context).await, hosting(context).await]);
+    lines.push(studies(context).await);
+    lines.push(models(context).await);
+    let mut lines: String = lines.into_iter().flatten().collect();
+    for service in &context.services {
+        lines += &service.status_lines(context).await;
     }
-    lines.into_iter().flatten().collect()
+    lines
 }
 
 // Each of these is `None` for a failure too, which `problems` names.
@@ -103,7 +98,7 @@ async fn models(context: &Context) -> Option<String> {
 pub fn problems(status: &Status) -> impl Iterator<Item = String> {
     let problems = status.problems.iter();
     problems
-        .filter(|problem| problem.service != ServiceKind::Chain.name())
+        .filter(|problem| problem.service != "chain")
         .map(|problem| {
             let gravity = if problem.is_failure {
                 "A FAILURE"
@@ -113,28 +108,18 @@ pub fn problems(status: &Status) -> impl Iterator<Item = String> {
             format!(
                 "{gravity} IN {}: {}",
                 problem.service.to_uppercase(),
-                reasons::line(&problem.finding)
+                reason::line(&problem.finding)
             )
         })
 }
 
 /// Has the daemon ask the peers on which its services rely, since its last visit may be an hour old.
 pub async fn refresh(context: &Context) {
-    for kind in ServiceKind::ALL {
-        // The status names whatever fails here.
-        let _ = match kind {
-            ServiceKind::Storage => storage::status::refresh(context).await,
-            ServiceKind::Sites => timeout(EDGES_TIMEOUT, ask_edges(context))
-                .await
-                .unwrap_or(Ok(())),
-            // These notice a failure when it happens.
-            ServiceKind::Exit
-            | ServiceKind::Studies
-            | ServiceKind::Models
-            | ServiceKind::Relay
-            | ServiceKind::Custody
-            | ServiceKind::Chain => continue,
-        };
+    // The status names whatever fails here.
+    let _ = storage::status::refresh(context).await;
+    let _ = timeout(EDGES_TIMEOUT, ask_edges(context)).await;
+    for service in &context.services {
+        service.refresh(context).await;
     }
 }
 

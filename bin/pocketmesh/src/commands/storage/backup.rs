@@ -6,15 +6,15 @@ use super::{
     sources::{self, Runs},
     tally,
 };
-use crate::{
-    cli::storage::{Backup, Policy, Put},
+use crate::cli::storage::{Backup, Policy, Put};
+use pocketmesh_backup::{Ending, Report, put::Mode};
+use pocketmesh_cli::{
     context::Context,
     format::terminal::{EscapedFields, one_line},
     outcome::{Error, Exit, Outcome},
     output,
     ui::activity::Activity,
 };
-use pocketmesh_backup::{Ending, Report, put::Mode};
 use std::{
     fs::{File, TryLockError},
     io, mem,

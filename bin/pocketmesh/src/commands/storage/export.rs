@@ -1,16 +1,16 @@
 //! `storage export`: copies the encrypted blocks to a folder. specs/protocol/storage.md §2.
 
 use super::sync;
-use crate::{
+use futures::TryStreamExt;
+use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
+use pocketmesh_backup::{download::Downloads, is_block_file};
+use pocketmesh_cli::{
     context::Context,
     format::progress,
     outcome::{Error, Exit, Outcome},
     output,
     ui::{activity::Activity, report::report},
 };
-use futures::TryStreamExt;
-use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
-use pocketmesh_backup::{download::Downloads, is_block_file};
 use pocketmesh_types::{Hash, size::Size};
 use serde_json::json;
 use std::{

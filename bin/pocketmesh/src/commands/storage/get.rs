@@ -5,20 +5,20 @@ use super::{
     state::{self, State},
     sync, tally,
 };
-use crate::{
-    cli::storage::{Get, Retrieval},
-    context::Context,
-    format::progress,
-    outcome::{Error, Exit, Outcome},
-    output,
-    ui::activity::Activity,
-};
+use crate::cli::storage::{Get, Retrieval};
 use pocketmesh_api::{
     snapshot::{PIN_SNAPSHOTS, UNPIN_SNAPSHOTS},
     storage::StorageTransfers,
     transfer::Wait,
 };
 use pocketmesh_backup::{Report, download::Downloads, get::Fetcher, listing::Found, paths};
+use pocketmesh_cli::{
+    context::Context,
+    format::progress,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
 use std::{
     collections::{BTreeSet, HashSet},
     path::{Path, PathBuf},

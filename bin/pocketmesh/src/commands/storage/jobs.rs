@@ -2,37 +2,26 @@
 //! reads and writes them as it does any others.
 
 use super::{get, put};
-use crate::{
-    cli::storage::{Put, Retrieval},
-    context::Context,
-    job::staged::{SCHEME, STAGE},
-    outcome::{Error, Outcome},
-    system::wait,
-};
+use crate::cli::storage::{Put, Retrieval};
 use pocketmesh_backup::{
     latest::{self, Latest},
     listing::{self, View},
     paths,
     put::Mode,
 };
+use pocketmesh_cli::context::{StoredFiles, Writing};
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Outcome},
+    system::wait,
+};
+use pocketmesh_jobs::staged::{SCHEME, STAGE};
 use std::{
     fs::Permissions,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 use tempfile::TempDir;
-
-/// The stored path in a value of `-i`. `storage:DST` still places a local folder `storage`.
-pub fn input(value: &Path) -> Option<&str> {
-    let path = value.to_str()?.strip_prefix(SCHEME)?;
-    (path.starts_with("//") || !(value.exists() || Path::new("storage").exists())).then_some(path)
-}
-
-/// The stored path in a value of `-o`. On a device without a storage, `storage:x` still is a folder.
-pub fn output<'a>(context: &Context, value: &'a Path) -> Option<&'a str> {
-    let path = value.to_str()?.strip_prefix(SCHEME)?;
-    (path.starts_with("//") || pocketmesh_node::saved_words(&context.dir).is_ok()).then_some(path)
-}
 
 /// A temporary folder, and the place of a stored path in it.
 fn stage(path: &str) -> Result<(TempDir, PathBuf), Error> {
@@ -69,111 +58,136 @@ pub(super) async fn interruptible<T>(
     }
 }
 
-/// Fetches the stored inputs, and names their copies instead. These last as long as the result.
-pub async fn fetch_inputs(
-    context: &Context,
-    values: &mut [PathBuf],
-) -> Result<Vec<TempDir>, Error> {
-    let mut stages = Vec::new();
-    for value in values {
-        let Some(whole) = input(value) else { continue };
-        let client = context.client();
-        let mut found = listing::find(&client, whole, false, View::default()).await;
-        let (path, under) = whole.split_at(
-            whole
-                .rfind(':')
-                .filter(|_| found.is_err())
-                .unwrap_or(whole.len()),
-        );
-        if !under.is_empty() {
-            found = listing::find(&client, path, false, View::default()).await;
-        }
-        // A deleted file is no input, although `get` would find it by its name.
-        found?;
-        let Latest {
-            mut found,
-            problems,
-            ..
-        } = latest::find(&client, path, None).await?;
-        if let Some(problem) = problems.first() {
-            return Err(Error::failed(format!(
-                "{path} is not whole without {problem}"
-            )));
-        }
-        // A link might lead to any file of this machine, and a folder's mode keep it from going.
-        found
-            .files
-            .retain(|file| file.problem.is_some() || paths::Kind::of(file) == paths::Kind::File);
-        // A job reads only their bytes.
-        for file in &mut found.files {
-            file.attributes = None;
-        }
-        let (dir, place) = stage(path)?;
-        let tally = interruptible(
-            get::fetch(context, &found, &place, Retrieval::default()),
-            "no job was submitted",
-        )
-        .await?;
-        if let Some(problem) = tally.problems.first() {
-            return Err(Error::failed(problem));
-        }
-        if tally.files == 0 {
-            return Err(Error::usage(format!(
-                "no file is stored under {path}: name another input"
-            )));
-        }
-        let mut staged = place.into_os_string();
-        staged.push(under);
-        *value = staged.into();
-        stages.push(dir);
-    }
-    Ok(stages)
-}
+pub struct Stored;
 
-/// Runs a command that writes a result to the folder `value`, which may be a stored one.
-pub async fn with_output(
-    context: &Context,
-    value: Option<PathBuf>,
-    command: impl AsyncFnOnce(Option<PathBuf>) -> Outcome,
-) -> Outcome {
-    let Some(path) = value.as_deref().and_then(|value| output(context, value)) else {
-        if value
-            .as_ref()
-            .is_some_and(|it| it.to_string_lossy().starts_with(SCHEME))
-        {
-            context.note("-o names a local folder: this device has had no `storage init`");
+#[async_trait::async_trait(?Send)]
+impl StoredFiles for Stored {
+    /// `storage:DST` still places a local folder `storage`.
+    fn input<'a>(&self, value: &'a Path) -> Option<&'a str> {
+        let path = value.to_str()?.strip_prefix(SCHEME)?;
+        (path.starts_with("//") || !(value.exists() || Path::new("storage").exists()))
+            .then_some(path)
+    }
+
+    /// On a device without a storage, `storage:x` still is a folder.
+    fn output<'a>(&self, context: &Context, value: &'a Path) -> Option<&'a str> {
+        let path = value.to_str()?.strip_prefix(SCHEME)?;
+        (path.starts_with("//") || pocketmesh_node::saved_words(&context.dir).is_ok())
+            .then_some(path)
+    }
+
+    async fn fetch_inputs(
+        &self,
+        context: &Context,
+        values: &mut [PathBuf],
+    ) -> Result<Vec<TempDir>, Error> {
+        let mut stages = Vec::new();
+        for value in values {
+            let Some(whole) = self.input(value) else {
+                continue;
+            };
+            let client = context.client();
+            let mut found = listing::find(&client, whole, false, View::default()).await;
+            let (path, under) = whole.split_at(
+                whole
+                    .rfind(':')
+                    .filter(|_| found.is_err())
+                    .unwrap_or(whole.len()),
+            );
+            if !under.is_empty() {
+                found = listing::find(&client, path, false, View::default()).await;
+            }
+            // A deleted file is no input, although `get` would find it by its name.
+            found?;
+            let Latest {
+                mut found,
+                problems,
+                ..
+            } = latest::find(&client, path, None).await?;
+            if let Some(problem) = problems.first() {
+                return Err(Error::failed(format!(
+                    "{path} is not whole without {problem}"
+                )));
+            }
+            // A link might lead to any file of this machine, and a folder's mode keep it from going.
+            found.files.retain(|file| {
+                file.problem.is_some() || paths::Kind::of(file) == paths::Kind::File
+            });
+            // A job reads only their bytes.
+            for file in &mut found.files {
+                file.attributes = None;
+            }
+            let (dir, place) = stage(path)?;
+            let tally = interruptible(
+                get::fetch(context, &found, &place, Retrieval::default()),
+                "no job was submitted",
+            )
+            .await?;
+            if let Some(problem) = tally.problems.first() {
+                return Err(Error::failed(problem));
+            }
+            if tally.files == 0 {
+                return Err(Error::usage(format!(
+                    "no file is stored under {path}: name another input"
+                )));
+            }
+            let mut staged = place.into_os_string();
+            staged.push(under);
+            *value = staged.into();
+            stages.push(dir);
         }
-        return command(value).await;
-    };
-    let here = &Context {
-        custodian: None,
-        json: false,
-        ..context.clone()
-    };
-    super::require_writer(here).await?;
-    if listing::find(&here.client(), path, false, View::default())
-        .await
-        .is_ok()
-    {
-        return Err(Error::usage(format!(
-            "{SCHEME}{path} exists: name a new folder for the result"
-        )));
+        Ok(stages)
     }
-    let (_dir, source) = stage(path)?;
-    let exit = command(Some(source.clone())).await?;
-    if source.exists() {
-        let args = Put {
-            source,
-            path: Some(format!("{SCHEME}{path}")),
-            ..Put::default()
+
+    async fn with_output(
+        &self,
+        context: &Context,
+        value: Option<PathBuf>,
+        command: Writing<'_>,
+    ) -> Outcome {
+        let Some(path) = value
+            .as_deref()
+            .and_then(|value| self.output(context, value))
+        else {
+            if value
+                .as_ref()
+                .is_some_and(|it| it.to_string_lossy().starts_with(SCHEME))
+            {
+                context.note("-o names a local folder: this device has had no `storage init`");
+            }
+            return command(value).await;
         };
-        let stored = interruptible(
-            Box::pin(put::run(here, &args, Mode::Put)),
-            "the result is not stored yet",
-        )
-        .await;
-        stored
-            .map_err(|error| error.advise("`pocketmesh job get` has the result for another day"))?;
+        let here = &Context {
+            custodian: None,
+            json: false,
+            ..context.clone()
+        };
+        super::require_writer(here).await?;
+        if listing::find(&here.client(), path, false, View::default())
+            .await
+            .is_ok()
+        {
+            return Err(Error::usage(format!(
+                "{SCHEME}{path} exists: name a new folder for the result"
+            )));
+        }
+        let (_dir, source) = stage(path)?;
+        let exit = command(Some(source.clone())).await?;
+        if source.exists() {
+            let args = Put {
+                source,
+                path: Some(format!("{SCHEME}{path}")),
+                ..Put::default()
+            };
+            let stored = interruptible(
+                Box::pin(put::run(here, &args, Mode::Put)),
+                "the result is not stored yet",
+            )
+            .await;
+            stored.map_err(|error| {
+                error.advise("`pocketmesh job get` has the result for another day")
+            })?;
+        }
+        Ok(exit)
     }
-    Ok(exit)
 }

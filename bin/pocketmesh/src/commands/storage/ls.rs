@@ -4,15 +4,15 @@ use super::{
     shown,
     state::{self, State},
 };
-use crate::{
-    cli::storage::Ls,
+use crate::cli::storage::Ls;
+use pocketmesh_api::storage::StoredFile;
+use pocketmesh_backup::{listing, paths::Kind};
+use pocketmesh_cli::{
     context::Context,
     format::{local_time, quantity, table::Table},
     outcome::{Exit, Outcome},
     output,
 };
-use pocketmesh_api::storage::StoredFile;
-use pocketmesh_backup::{listing, paths::Kind};
 use pocketmesh_types::{UnixTime, size::Size};
 
 pub async fn run(context: &Context, args: Ls) -> Outcome {

@@ -1,14 +1,7 @@
 //! `storage put` and `storage backup`: the questions, the progress and the report of a run.
 
 use super::{shown, sources, status, sync, tally};
-use crate::{
-    cli::storage::Put,
-    context::Context,
-    format::{local_time, progress, quantity::count, terminal::one_line},
-    outcome::{Error, Outcome},
-    output,
-    ui::{activity::Activity, question},
-};
+use crate::cli::storage::Put;
 use pocketmesh_api::{
     snapshot::{PRUNE_SNAPSHOTS, PruneSnapshots},
     storage::{SURVEY_STORAGE, StorageTransfers},
@@ -17,7 +10,15 @@ use pocketmesh_backup::{
     Report, Settings,
     put::{Folders, Mode, Options, REST, Run},
 };
-use pocketmesh_node::{BackupMark, Home};
+use pocketmesh_cli::{
+    context::Context,
+    format::{local_time, progress, quantity::count, terminal::one_line},
+    outcome::{Error, Outcome},
+    output,
+    ui::{activity::Activity, question},
+};
+use pocketmesh_home::Home;
+use pocketmesh_node::BackupMark;
 use pocketmesh_types::size::Size;
 use std::sync::{
     Arc,

@@ -1,7 +1,7 @@
 //! `storage retention`: how long replaced and removed files stay readable.
 
-use crate::{context::Context, outcome::Outcome, ui::report::report};
 use pocketmesh_api::storage::{GET_RETENTION, SET_RETENTION, StorageRetention};
+use pocketmesh_cli::{context::Context, outcome::Outcome, ui::report::report};
 use serde_json::json;
 
 pub async fn run(context: &Context, days: Option<u32>) -> Outcome {

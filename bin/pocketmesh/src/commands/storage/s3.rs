@@ -1,12 +1,12 @@
 //! `storage s3`: the settings for clients, as lines for a shell.
 
-use crate::{
+use pocketmesh_api::storage::{CLOSE_S3, OPEN_S3, OpenS3, S3Settings};
+use pocketmesh_cli::{
     context::Context,
     outcome::{Exit, Outcome},
     output,
     ui::report::report,
 };
-use pocketmesh_api::storage::{CLOSE_S3, OPEN_S3, OpenS3, S3Settings};
 use serde_json::json;
 
 pub async fn run(context: &Context, port: Option<u16>, off: bool) -> Outcome {

@@ -6,8 +6,14 @@ use super::{
     put::{self, Request},
     sources::{self, Runs},
 };
-use crate::{
-    cli::storage::{Policy, Put, ScheduleArgs},
+use crate::cli::storage::{Policy, Put, ScheduleArgs};
+use pocketmesh_api::{
+    ClientError,
+    backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
+    reason,
+};
+use pocketmesh_backup::{Schedule, Settings, paths, put::Mode};
+use pocketmesh_cli::{
     context::Context,
     format::{
         quantity::{count, span},
@@ -18,12 +24,6 @@ use crate::{
     system::wait,
     ui::report::{findings, report},
 };
-use pocketmesh_api::{
-    ClientError,
-    backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
-    reason,
-};
-use pocketmesh_backup::{Schedule, Settings, paths, put::Mode};
 use pocketmesh_node::Schedules;
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::{Value, json};

@@ -1,19 +1,7 @@
 //! `storage snapshots`: lists, compares, releases, keeps and deletes the runs of backups.
 
 use super::{shown, state, status, sync, tally};
-use crate::{
-    cli::storage::{Patience, SnapshotAction, Snapshots},
-    context::Context,
-    format::{
-        local_time,
-        quantity::{count, grouped},
-        table::Table,
-        terminal::one_line,
-    },
-    outcome::{Error, Exit, Outcome},
-    output,
-    ui::{question, report::report},
-};
+use crate::cli::storage::{Patience, SnapshotAction, Snapshots};
 use pocketmesh_api::{
     snapshot::{
         ACCEPT_SNAPSHOTS, COMPARE_SNAPSHOTS, CompareSnapshots, FORGET_SNAPSHOTS, KEEP_SNAPSHOTS,
@@ -25,6 +13,18 @@ use pocketmesh_backup::{
     listing::covers,
     paths,
     series::{self, Choice},
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{
+        local_time,
+        quantity::{count, grouped},
+        table::Table,
+        terminal::one_line,
+    },
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::{question, report::report},
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;

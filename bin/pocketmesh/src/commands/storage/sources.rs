@@ -1,10 +1,8 @@
 //! Which arguments of `storage backup` and `storage schedule` are sources, and their settings.
 
-use crate::{
-    cli::storage::{Policy, Put, Selection, Sources},
-    outcome::Error,
-};
+use crate::cli::storage::{Policy, Put, Selection, Sources};
 use pocketmesh_backup::{Settings, paths};
+use pocketmesh_cli::outcome::Error;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},

@@ -1,17 +1,17 @@
 //! Which state of the storage `ls` and `get` read, and what a person must know about it.
 
 use super::{snapshots, status};
-use crate::{
-    cli::storage::When,
-    context::Context,
-    format::{local_time, quantity, terminal::one_line},
-    outcome::Error,
-};
+use crate::cli::storage::When;
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{
     Error as BackupError, latest,
     listing::{self, Found, View},
     paths, series,
+};
+use pocketmesh_cli::{
+    context::Context,
+    format::{local_time, quantity, terminal::one_line},
+    outcome::Error,
 };
 use std::time::Duration;
 

@@ -1,11 +1,15 @@
 //! `storage status` and `storage check`.
 
-use crate::format::spending::if_priced;
-use crate::{
+use pocketmesh_api::storage::{
+    CHECK_STORAGE, CheckStorage, GET_SAFETY, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState,
+    Locker, LockerHealth, Lockers, Safety,
+};
+use pocketmesh_cli::{
     context::Context,
     format::{
         progress,
         quantity::{self, day},
+        spending::if_priced,
         table::{self, Table},
         terminal::one_line,
     },
@@ -13,10 +17,6 @@ use crate::{
     output,
     system::wait,
     ui::{activity::Activity, report::findings},
-};
-use pocketmesh_api::storage::{
-    CHECK_STORAGE, CheckStorage, GET_SAFETY, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState,
-    Locker, LockerHealth, Lockers, Safety,
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;

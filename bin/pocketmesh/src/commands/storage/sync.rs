@@ -1,12 +1,6 @@
 //! Waits for the keepers, and shows how far they are.
 
-use crate::{
-    cli::storage::Patience,
-    context::Context,
-    format::{progress, terminal::one_line},
-    outcome::{Error, Exit},
-    ui::activity::Activity,
-};
+use crate::cli::storage::Patience;
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Client, Finding, reason,
@@ -14,6 +8,12 @@ use pocketmesh_api::{
     transfer::Transfer,
 };
 use pocketmesh_backup::download::OUTAGE_TIMEOUT;
+use pocketmesh_cli::{
+    context::Context,
+    format::{progress, terminal::one_line},
+    outcome::{Error, Exit},
+    ui::activity::Activity,
+};
 use pocketmesh_types::size::Size;
 use std::{
     pin::pin,

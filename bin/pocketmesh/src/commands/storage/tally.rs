@@ -1,12 +1,12 @@
 //! How `put`, `backup` and `get` end.
 
-use crate::{
+use pocketmesh_backup::Report;
+use pocketmesh_cli::{
     context::Context,
     format::{quantity, terminal::one_line},
     outcome::{Exit, Outcome},
     output,
 };
-use pocketmesh_backup::Report;
 use pocketmesh_types::size::Size;
 use serde_json::json;
 
@@ -30,7 +30,7 @@ pub fn line(tally: &Report, done: &str) -> String {
 
 /// Names the problems, and prints `line` with the other counts, or else JSON.
 pub fn conclude(context: &Context, tally: &Report, line: String) -> Outcome {
-    crate::ui::report::report(context, json!(tally), complete(context, tally, line))?;
+    pocketmesh_cli::ui::report::report(context, json!(tally), complete(context, tally, line))?;
     Ok(if tally.problems.is_empty() {
         Exit::Complete
     } else {

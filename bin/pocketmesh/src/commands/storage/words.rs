@@ -1,24 +1,23 @@
 //! The commands in which the twelve words appear: `init`, `restore` and `words`.
 
 use super::status;
-use crate::{
-    context::Context,
-    device::settings,
-    outcome::{Error, Exit, Outcome},
-    output,
-    ui::{
-        activity::Activity,
-        question::terminal,
-        twelve_words::{self, Phrase},
-    },
-};
 use pocketmesh_api::{
     Connect, Finding,
     peer::CONNECT,
     reason,
     storage::{INIT_STORAGE, InitStorage, RESTORE_STORAGE, RestoreStorage},
 };
-use pocketmesh_node::home::address;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Exit, Outcome},
+    output, settings,
+    ui::{
+        activity::Activity,
+        question::terminal,
+        twelve_words::{self, Phrase},
+    },
+};
+use pocketmesh_home::address;
 use pocketmesh_types::{PeerId, UnixTime, factors::Requirements};
 use serde_json::json;
 use std::{

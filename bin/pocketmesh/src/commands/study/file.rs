@@ -1,16 +1,16 @@
 //! Loads a study file, and the program, model and test data that it names.
 
-use crate::{
+use pocketmesh_api::{Builtin, model::ModelKind};
+use pocketmesh_cli::{
     context::Context,
     format::terminal::one_line,
-    job::{
-        input_files::InputFiles,
-        script::{Packages, Script},
-    },
     outcome::Error,
     system::{fresh_folder::parent, wait, whole_file},
 };
-use pocketmesh_api::{Builtin, model::ModelKind};
+use pocketmesh_jobs::{
+    input_files::InputFiles,
+    script::{Packages, Script},
+};
 use pocketmesh_node::study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,

@@ -1,21 +1,23 @@
 //! `study join` and `leave`. They write the consent themselves: the daemon has no request for that.
 
 use super::missing;
-use crate::format::spending;
 use crate::{
     commands::data,
-    context::Context,
     device::private_data::{enforce, epsilon, unwritable, work},
+};
+use futures::TryStreamExt;
+use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};
+use pocketmesh_cli::{
+    context::Context,
     format::{
         quantity::{self, count},
+        spending,
         terminal::one_line,
     },
     outcome::Error,
     output,
     ui::{activity::Activity, question::confirm},
 };
-use futures::TryStreamExt;
-use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};
 use pocketmesh_node::{
     local::PrivateSandbox,
     study::{

@@ -1,28 +1,25 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
 use super::{file, missing, result, with_transfer};
-use crate::format::spending::if_priced;
-use crate::{
+use crate::device::private_data::{unwritable, work};
+use pocketmesh_api::{
+    status::GET_STATUS,
+    study::{GET_STUDIES, OwnStudy, RUN_STUDY, StudyState},
+};
+use pocketmesh_cli::{
     context::Context,
-    device::private_data::{unwritable, work},
-    format::{quantity, terminal::one_line},
+    format::{quantity, spending::if_priced, terminal::one_line},
     outcome::{Error, Exit, Outcome},
     output,
     system::wait,
     ui::{activity::Activity, question::confirm},
 };
-use pocketmesh_api::{
-    status::GET_STATUS,
-    study::{GET_STUDIES, OwnStudy, RUN_STUDY, StudyState},
-};
-use pocketmesh_node::{
-    Home,
-    study::{
-        coordinator::{self, Plan, Study},
-        file::Draft,
-        folder::StudyFolder,
-        table::Table,
-    },
+use pocketmesh_home::Home;
+use pocketmesh_node::study::{
+    coordinator::{self, Plan, Study},
+    file::Draft,
+    folder::StudyFolder,
+    table::Table,
 };
 use pocketmesh_types::site::is_label;
 use std::{

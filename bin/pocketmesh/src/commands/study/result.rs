@@ -1,10 +1,9 @@
 //! Shows what a study has found, and writes its files.
 
-use crate::format::spending::if_priced;
-use crate::{
+use crate::device::private_data::epsilon;
+use pocketmesh_cli::{
     context::Context,
-    device::private_data::epsilon,
-    format::{quantity, table::Table, terminal::one_line},
+    format::{quantity, spending::if_priced, table::Table, terminal::one_line},
     outcome::{Error, Exit, Outcome},
     output,
     system::fresh_folder::FreshFolder,

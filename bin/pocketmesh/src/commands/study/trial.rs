@@ -1,10 +1,9 @@
 //! `study try`: the work of all holders and of the researcher, in this process.
 
 use super::{file, holder::misfits, result};
-use crate::{
-    cli::study::TryStudy,
+use crate::{cli::study::TryStudy, device::private_data::work};
+use pocketmesh_cli::{
     context::Context,
-    device::private_data::work,
     format::{quantity, terminal::one_line},
     outcome::{Error, Outcome},
 };

@@ -1,10 +1,9 @@
 //! The lines with which other machines join an open testnet.
 
-use crate::outcome::Error;
 use crate::peers::mesh::{Mesh, Opening};
-use crate::ui::qr;
 use pocketmesh_api::mesh::Scope;
-use pocketmesh_node::home::address::scope;
+use pocketmesh_cli::{outcome::Error, ui::qr};
+use pocketmesh_home::address::scope;
 use std::io::IsTerminal;
 
 /// The peers whose addresses are printed. With two, a newcomer does not depend on the first.

@@ -1,11 +1,14 @@
 //! `testnet try`: a first job, in which other peers check each other, and its story.
 
 use crate::cli::{Cli, Command};
-use crate::commands::{job::story, mesh::entering::wait_for, run};
-use crate::context::Context;
-use crate::outcome::{Error, Outcome};
+use crate::commands::{job::story, mesh::entering::wait_for};
 use clap::Parser;
 use pocketmesh_api::peer::LIST_PEERS;
+use pocketmesh_cli::{
+    context::Context,
+    outcome::{Error, Outcome},
+};
+use pocketmesh_jobs::run;
 use std::time::Duration;
 
 /// The arguments of `run`. Each task counts the primes among 140,000 numbers.

@@ -2,10 +2,12 @@
 //! What one peer is owed, another must owe.
 
 use super::Mesh;
-use crate::format::quantity::{nano, signed};
-use crate::format::spending::REDEEMABLE;
-use crate::format::table::Table;
 use pocketmesh_api::{Wallet, wallet::GET_WALLET};
+use pocketmesh_cli::format::{
+    quantity::{nano, signed},
+    spending::REDEEMABLE,
+    table::Table,
+};
 use pocketmesh_types::Credits;
 use serde_json::{Value, json};
 use std::time::Duration;

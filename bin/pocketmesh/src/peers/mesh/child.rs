@@ -1,10 +1,9 @@
 //! One peer of a local mesh: a child process that runs a daemon.
 
 use super::{NETWORK, Opening};
-use crate::outcome::Error;
 use pocketmesh_api::Client;
-use pocketmesh_node::Home;
-use pocketmesh_node::home::InitOptions;
+use pocketmesh_cli::outcome::Error;
+use pocketmesh_home::{Home, InitOptions};
 use pocketmesh_node::sabotage::Sabotage;
 use pocketmesh_types::PeerId;
 use serde::Deserialize;

@@ -1,8 +1,8 @@
 //! A user's unit of systemd. Source: systemd.service(5), systemd.syntax(7), loginctl(1).
 
 use super::{Launch, Supervisor, remove, run, write};
-use crate::outcome::Error;
-use pocketmesh_node::home::base_folder;
+use pocketmesh_cli::outcome::Error;
+use pocketmesh_home::base_folder;
 use std::path::PathBuf;
 use std::process::Command;
 

@@ -4,7 +4,7 @@ use super::device::Device;
 use crate::contract::grants::revoke_all;
 use crate::program::{assert_contains, list, text_of};
 use crate::rig::{LIMIT, poll};
-use pocketmesh_node::grants::Table;
+use pocketmesh_home::grants::Table;
 use serde_json::{Value, json};
 use std::{
     cell::Cell,

@@ -39,7 +39,7 @@ pub enum Effect {
     Paid { client: PeerId, bytes: u64 },
 }
 
-nest!(Exit: Input, Effect);
+nest!(Exit: Input);
 
 /// This peer as an exit, and as the client of exits. A session has one agreement for each price.
 #[derive(Debug, Default)]

@@ -43,7 +43,7 @@ pub enum Effect {
     Extend { client: PeerId, bytes: u64 },
 }
 
-nest!(Relay: Input, Effect);
+nest!(Relay: Input);
 
 /// This peer as a relay, and as the client of relays.
 #[derive(Debug, Default)]

@@ -91,7 +91,7 @@ pub enum Record {
     Tab(SiteName, PeerId, Option<Tab>),
 }
 
-nest!(Sites: Input, Effect, Timer, Record);
+nest!(Sites: Input, Timer, Record);
 
 /// This peer as an edge, and as a publisher.
 #[derive(Debug, Default)]

@@ -131,7 +131,7 @@ pub enum Record {
     Tab(LockerId, PeerId, Option<Tab>),
 }
 
-nest!(Storage: Input, Effect, Timer, Record);
+nest!(Storage: Input, Timer, Record);
 
 /// This peer as a keeper, and as the client of keepers.
 #[derive(Debug, Default)]

@@ -40,7 +40,7 @@ pub struct Effect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record(pub DataId, pub StudyId, pub Disclosure);
 
-nest!(Studies: Input, Effect, Record);
+nest!(Studies: Input, Record);
 
 #[derive(Debug, Default)]
 pub struct State {

@@ -1,4 +1,4 @@
-// Finds the imports in Python's source, by the rules of bin/pocketmesh/src/job/script/imports.rs.
+// Finds the imports in Python's source, by the rules of crates/runtime/jobs/src/script/imports.rs.
 // It knows comments, strings and brackets, but no grammar, and leaves syntax errors to Python.
 
 /** An absolute import. Relative ones need a package, and the page takes no folders. */

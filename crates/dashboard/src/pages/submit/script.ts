@@ -1,5 +1,5 @@
 // Python scripts as programs: a built-in runtime, and files under `/in`. It decides as
-// bin/pocketmesh/src/job/script.rs does, but sees only the dropped files instead of the
+// crates/runtime/jobs/src/script.rs does, but sees only the dropped files instead of the
 // script's folder.
 
 import { answer, api } from "../../api";

@@ -171,7 +171,7 @@ def modules_of(requirements: Collection[str]) -> list[str]:
 
 
 def _is_needed(place: str) -> bool:
-    """As for scripts, in bin/pocketmesh/src/job/script/installed.rs. A test compares the two."""
+    """As for scripts, in crates/runtime/jobs/src/script/installed.rs. A test compares the two."""
     _, is_record, name = place.partition(".dist-info/")
     if is_record:
         return name in _SENT_RECORDS

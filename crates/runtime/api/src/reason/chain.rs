@@ -1,6 +1,6 @@
 //! Why debts are not settled on the chain.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     SETTLEMENT_HELD = "settlement_held":

@@ -1,6 +1,6 @@
 //! What the data folder has lost.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     JOURNAL_LOST = "journal_lost":

@@ -2,7 +2,7 @@
 //!
 //! Numbers and names in the sentences are examples. The daemon reports the real ones.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     DEBT_LIMIT = "debt_limit":

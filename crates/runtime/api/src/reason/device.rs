@@ -1,6 +1,7 @@
 //! Why this device works for others, or does not.
 
-use super::{CONNECT, NOTHING, declare};
+use super::{CONNECT, NOTHING};
+use crate::declare;
 
 declare! {
     DISABLED = "disabled":

@@ -1,6 +1,6 @@
 //! How this device could earn more, and why a project gets no gift.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     MORE_CORES = "more_cores":

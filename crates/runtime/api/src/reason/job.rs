@@ -2,7 +2,8 @@
 //!
 //! Numbers and names in the sentences are examples. The daemon reports the real ones.
 
-use super::{ASK_WORKERS, CONNECT, EXPLAIN, NOTHING, declare};
+use super::{ASK_WORKERS, CONNECT, EXPLAIN, NOTHING};
+use crate::declare;
 
 declare! {
     QUOTA_FULL = "quota_full":

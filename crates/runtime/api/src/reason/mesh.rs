@@ -1,6 +1,6 @@
 //! What keeps a closed mesh from working well.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     JOIN_UNDECIDED = "join_undecided":

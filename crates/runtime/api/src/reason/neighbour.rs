@@ -2,7 +2,8 @@
 //!
 //! Numbers and names in the sentences are examples. The daemon reports the real ones.
 
-use super::{ASK_WORKERS, NOTHING, declare};
+use super::{ASK_WORKERS, NOTHING};
+use crate::declare;
 
 declare! {
     PAUSED = "paused": "their owners do not let them work now", "wait, or connect to more peers";

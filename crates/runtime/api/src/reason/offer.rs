@@ -1,6 +1,7 @@
 //! What became of an offer that this device heard.
 
-use super::{NOTHING, declare};
+use super::NOTHING;
+use crate::declare;
 
 declare! {
     PAUSED = "paused":

@@ -1,6 +1,6 @@
 //! Why a relay carries no traffic.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     RELAY_LIMIT = "relay_limit":

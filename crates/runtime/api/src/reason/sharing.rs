@@ -1,6 +1,6 @@
 //! Why a shared model does not answer.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     CONSENT_VOID = "consent_void":

@@ -1,6 +1,6 @@
 //! Why stored files wait or are at risk, and why this device keeps nothing for others.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     NO_STORAGE = "no_storage":

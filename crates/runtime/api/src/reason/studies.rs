@@ -1,6 +1,6 @@
 //! Why a study cannot go on.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     REGISTER_DAMAGED = "register_damaged":

@@ -1,6 +1,6 @@
 //! Why trust or a loan is not in force, or falls short.
 
-use super::declare;
+use crate::declare;
 
 declare! {
     TRUST_SUSPENDED = "trust_suspended":

@@ -2,7 +2,7 @@
 
 use super::{
     Incoming,
-    openapi::{self, Declaration},
+    openapi::{self, Declaration, Fields},
 };
 use crate::endpoint::{Endpoint, Input, Output};
 use crate::{Answer, Code, Failure};
@@ -27,6 +27,7 @@ const GET_DOCUMENT: Endpoint<(), Value> = Endpoint::get("/v1/openapi.json", "Get
 pub struct Api {
     router: Router<Local>,
     declarations: Vec<Declaration>,
+    in_status: Vec<Fields>,
     handlers: Local,
     pub(super) open_tunnel: Option<super::OpenTunnel>,
 }
@@ -95,6 +96,11 @@ impl Api {
         self.router = std::mem::take(&mut self.router).route(path, on(method, serve));
     }
 
+    /// Adds the fields of `T` to the description of the daemon's status.
+    pub fn declare_in_status<T: schemars::JsonSchema>(&mut self) {
+        self.in_status.push(T::json_schema);
+    }
+
     /// Passes on the requests of the socket that name a custodian.
     pub fn forward(&mut self, open: super::OpenTunnel) {
         self.open_tunnel = Some(open);
@@ -109,7 +115,10 @@ impl Api {
     pub(super) fn into_router(mut self) -> Router {
         let mut all = self.declarations.clone();
         all.push(Declaration::of(&GET_DOCUMENT));
-        self.route(GET_DOCUMENT, move |()| future::ok(openapi::document(&all)));
+        let in_status = self.in_status.clone();
+        self.route(GET_DOCUMENT, move |()| {
+            future::ok(openapi::document(&all, &in_status))
+        });
         self.router
             .fallback(async || unknown())
             .method_not_allowed_fallback(async || unknown())

@@ -10,6 +10,9 @@ use schemars::{
 };
 use serde_json::{Map, Value, json};
 
+/// Describes a struct whose fields are part of another one.
+pub(super) type Fields = fn(&mut SchemaGenerator) -> Schema;
+
 /// One request, as the document needs it.
 #[derive(Clone)]
 pub(super) struct Declaration {
@@ -129,6 +132,17 @@ impl Schemas {
         }
     }
 
+    fn add_to_status(&mut self, fields: Fields) {
+        let added = fields(&mut self.answers).to_value();
+        let status = &mut self.answers.definitions_mut()["Status"];
+        for (name, field) in added["properties"].as_object().into_iter().flatten() {
+            status["properties"][name] = field.clone();
+            if let Some(required) = status["required"].as_array_mut() {
+                required.push(name.as_str().into());
+            }
+        }
+    }
+
     /// All named schemas. A type that travels both ways gets that of requests, which allows more.
     fn into_definitions(mut self) -> Map<String, Value> {
         let mut all = self.answers.take_definitions(true);
@@ -159,11 +173,14 @@ fn add_maximum(schema: &mut Schema) {
 }
 
 /// The document that describes these requests.
-pub(super) fn document(declarations: &[Declaration]) -> Value {
+pub(super) fn document(declarations: &[Declaration], in_status: &[Fields]) -> Value {
     let mut schemas = Schemas::new();
     let mut paths = json!({});
     for declaration in declarations {
         paths[declaration.path][&declaration.method] = operation(declaration, &mut schemas);
+    }
+    for fields in in_status {
+        schemas.add_to_status(*fields);
     }
     paths[LOG_IN.path]["post"]["security"] = json!([]);
     let failure = json!({

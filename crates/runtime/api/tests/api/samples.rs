@@ -204,7 +204,7 @@ pub fn status() -> Status {
         identity_elsewhere: false,
         is_free: false,
         native: Default::default(),
-        exit: Default::default(),
+        services: Default::default(),
         working: Default::default(),
         trust: Default::default(),
     }

@@ -2,9 +2,10 @@
 
 use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
+use pocketmesh_host::search::record_key;
 use pocketmesh_io::spawn;
 use pocketmesh_network::Handle;
-use pocketmesh_types::{BlobId, Hash, Output};
+use pocketmesh_types::{BlobId, Output};
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -15,12 +16,6 @@ const SWEEP_EVERY: Duration = Duration::from_secs(60);
 /// The least length of a blob that is announced to the mesh. A smaller one is fetched from the peer
 /// that named it sooner than a search finds another provider.
 pub const ANNOUNCED_BYTES_MIN: u64 = 1 << 20;
-
-/// The key of a blob's provider records. Strangers see it in every search, and with the blob's own
-/// id they could download the blob.
-pub fn record_key(id: BlobId) -> [u8; 32] {
-    Hash::of_parts("pocketmesh provider record 1", &[id.as_bytes()]).0
-}
 
 /// The blobs that this peer announces to the mesh.
 pub struct Announcements {

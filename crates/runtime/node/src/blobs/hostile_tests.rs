@@ -1,8 +1,8 @@
 //! Malformed lists of files, fetched from a hostile peer over a real connection into a real store.
 
 use super::{Exchange, Holders, ItemFault, PROTOCOL};
-use crate::admission::Gate;
 use pocketmesh_blobs::{Store, Uplink};
+use pocketmesh_host::admission::Gate;
 use pocketmesh_network::{Config, Event, Handle, start};
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{BlobId, Hash, Output, limits};

@@ -1,14 +1,13 @@
 //! Streams to providers, a few of which stay open between fetches.
 
-use super::{
-    record_key,
-    search::{search, topic_of},
-};
-use crate::admission::{Admitted, Gate};
 use futures::io::AsyncWriteExt;
 use hashlink::LruCache;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Line};
+use pocketmesh_host::{
+    admission::{Admitted, Gate},
+    search::{record_key, search, topic_of},
+};
 use pocketmesh_io::{Pool, spawn};
 use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;

@@ -5,8 +5,8 @@ use super::{
     machine_code::MachineCode,
     sandbox::{self, ExecutorOptions},
 };
-use crate::home::{Config, SandboxExecutor};
 use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_home::{Config, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::admission::Admission;
 use pocketmesh_sandbox::{Blob, Executor, Loader, sealed::Sealed};

@@ -6,13 +6,13 @@
 pub mod file;
 
 use super::{names::device_name, pins, results::Results};
-use crate::clock::wall;
 use file::AttemptFile;
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached,
     attempt::{Attempt, AttemptState, OutputPiece},
 };
 use pocketmesh_blobs::Store;
+use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer,
     compute::{self, jobs::view::JobView},
@@ -66,7 +66,7 @@ impl Attempts {
             store,
             results,
             running: BTreeMap::new(),
-            count: wall().0.saturating_mul(1000),
+            count: now().0.saturating_mul(1000),
             complaints: BTreeMap::new(),
         }
     }
@@ -191,7 +191,7 @@ impl Attempts {
             device,
             device_name: device_name(peer, &device),
             state: AttemptState::Running,
-            started: wall(),
+            started: now(),
             ran_ms: 0,
             peak_memory: None,
             notes: Vec::new(),
@@ -243,7 +243,7 @@ impl Running {
         attempt.ran_ms = progress.ran_ms;
         attempt.peak_memory = Some(progress.peak_memory).filter(|&bytes| bytes > 0);
         if progress.ran_ms > 0 && self.began.is_none() {
-            attempt.started = UnixTime(wall().0.saturating_sub(progress.ran_ms));
+            attempt.started = UnixTime(now().0.saturating_sub(progress.ran_ms));
             self.began = Some(attempt.started);
         }
         let notes = progress.notes.iter().take(NOTES_MAX - attempt.notes.len());
@@ -265,7 +265,7 @@ impl Running {
 
     fn ran_ms(&self) -> u64 {
         self.began
-            .map_or(0, |began| wall().0.saturating_sub(began.0))
+            .map_or(0, |began| now().0.saturating_sub(began.0))
     }
 
     /// Drops the oldest pieces beyond so many bytes, but never the last one.

@@ -2,9 +2,9 @@
 //! Nothing of them reaches the journal.
 
 use super::{local::job_of_one_task, runner::task_of, runs};
-use crate::answers::{on_disk, stopping};
 use pocketmesh_api::{Answer, Builtin, Code, Failure, Refusal, SubmitJob};
 use pocketmesh_blobs::Store;
+use pocketmesh_host::answers::{on_disk, stopping};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket};
 use pocketmesh_sharing::{Ran, Task, message::Execution};

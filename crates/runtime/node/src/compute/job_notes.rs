@@ -4,7 +4,7 @@ use super::{
     names::{device_name, set_aside},
     story::Stories,
 };
-use crate::clock::wall;
+use pocketmesh_io::now;
 use pocketmesh_protocol::{
     End, Inputs, Peer, ReduceError,
     compute::{Event, LeaseEnded, Retry},
@@ -94,7 +94,7 @@ impl NotesTable {
     /// Notes an event, and logs it.
     pub fn note(&mut self, job: JobId, text: String) {
         tracing::info!(job = %job.short(), "{text}");
-        self.stories.on_event(job, wall(), text);
+        self.stories.on_event(job, now(), text);
     }
 }
 

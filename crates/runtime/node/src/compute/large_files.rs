@@ -4,11 +4,9 @@
 //! Both block on the store.
 
 use super::models;
-use crate::{
-    blobs::{ANNOUNCED_BYTES_MIN, Exchange, trees},
-    home::Config,
-};
+use crate::blobs::{ANNOUNCED_BYTES_MIN, Exchange, trees};
 use pocketmesh_blobs::Store;
+use pocketmesh_home::Config;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::{BlobId, Output, PeerId};
 use pocketmesh_wire::message::FileQuery;

@@ -11,18 +11,16 @@ mod private;
 pub use compile::compile_builtin;
 pub use private::PrivateSandbox;
 
-use crate::{
-    compute::{
-        checks::memory_left,
-        last_words::LastWords,
-        runner::task_of,
-        sandbox::{self, ExecutorOptions, StartError},
-    },
-    home::Sandbox,
+use crate::compute::{
+    checks::memory_left,
+    last_words::LastWords,
+    runner::task_of,
+    sandbox::{self, ExecutorOptions, StartError},
 };
 use bytes::Bytes;
 use compile::compile;
 use pocketmesh_api::{Builtin, Refusal};
+use pocketmesh_home::Sandbox;
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{
     Blob, Failure, Priority, Stdin, Submission, Task, profile_id, sealed::Sealed,
@@ -479,7 +477,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::home::{SandboxBackend, SandboxExecutor};
+    use pocketmesh_home::{SandboxBackend, SandboxExecutor};
     use pocketmesh_types::Exit;
 
     fn task(name: &str, args: &[&str]) -> LocalTask {

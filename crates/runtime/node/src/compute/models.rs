@@ -2,11 +2,11 @@
 //! specs/protocol/models.md §1.
 
 use super::pins;
-use crate::{clock::wall, home::Home};
 use parking_lot::Mutex;
 use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
 use pocketmesh_blobs::Store;
-use pocketmesh_io::{OnDamage, StateFile};
+use pocketmesh_home::Home;
+use pocketmesh_io::{OnDamage, StateFile, now};
 use pocketmesh_types::{BlobId, Hash};
 use std::path::PathBuf;
 
@@ -85,7 +85,7 @@ impl Models {
             added: list
                 .iter()
                 .find(|old| old.name == name)
-                .map_or_else(wall, |old| old.added),
+                .map_or_else(now, |old| old.added),
             name,
             blob,
             len: self.store.len(blob).ok_or(Refusal::NoBlob(blob))?,

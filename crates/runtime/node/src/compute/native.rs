@@ -4,12 +4,12 @@ use super::input_paths::Namer;
 use super::runner::{Fault, TaskRunner};
 use super::sent::FolderStreams;
 use crate::{
-    admission::Admitted,
     blobs::{Exchange, trees},
-    home::{CARDS, Home, MEMORY, Size},
     shortage::Shortage,
 };
 use pocketmesh_blobs::{Durability, Store};
+use pocketmesh_home::{CARDS, Home, MEMORY, Size};
+use pocketmesh_host::admission::Admitted;
 use pocketmesh_io::is_shortage;
 use pocketmesh_native::{Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};

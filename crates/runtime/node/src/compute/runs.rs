@@ -7,8 +7,9 @@ use super::{
     provisional::{PieceSender, Transcripts},
     runner::{Fault, Finished, TaskRunner},
 };
-use crate::{blobs::trees, home::Config, shortage::Shortage};
+use crate::{blobs::trees, shortage::Shortage};
 use pocketmesh_blobs::{Store, store::Hold};
+use pocketmesh_home::Config;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_native::{Lane, loans::Loan};
 use pocketmesh_protocol::{

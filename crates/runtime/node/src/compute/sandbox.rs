@@ -1,8 +1,8 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
 use super::machine_code::MachineCode;
-use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::self_test::{self, SelfTested};
 use pocketmesh_sandbox::{

@@ -2,10 +2,11 @@
 //! specs/protocol/sent.md.
 
 use super::{input_paths::Namer, parts::InputReader};
-use crate::{admission::Admitted, blobs::Exchange, shortage::outlast};
+use crate::{blobs::Exchange, shortage::outlast};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, Uplink};
+use pocketmesh_host::admission::Admitted;
 use pocketmesh_io::spawn;
 use pocketmesh_native::sent::{self, Connection, Folders, Leases, PROTOCOL, Peers};
 use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};

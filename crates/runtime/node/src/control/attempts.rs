@@ -1,11 +1,12 @@
 //! Lists the attempts at the tasks of a native job. specs/protocol/native.md §7.
 
 use super::ControlServer;
-use crate::{answers::on_disk, compute::attempts::file::AttemptFile, driver::Driver};
+use crate::{compute::attempts::file::AttemptFile, driver::Driver};
 use pocketmesh_api::{
     Answer, Failure,
     attempt::{Attempt, Attempts, ListAttempts},
 };
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_types::JobId;
 
 pub(super) async fn list(

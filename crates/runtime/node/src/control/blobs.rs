@@ -1,13 +1,7 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
 use super::{ControlServer, damage, models, pieces};
-use crate::{
-    answers::{on_disk, put_into},
-    compute::pins,
-    driver::Driver,
-    shortage::outlast,
-    transfer,
-};
+use crate::{compute::pins, driver::Driver, shortage::outlast};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
 use pocketmesh_api::held::{
@@ -20,6 +14,10 @@ use pocketmesh_api::{
 use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
     store::{Blob, PutError},
+};
+use pocketmesh_host::{
+    answers::{on_disk, put_into},
+    transfer,
 };
 use pocketmesh_io::{Spawned, spawn, spawn_blocking};
 use pocketmesh_network::Handle;

@@ -3,8 +3,9 @@
 //! The protocol enforces budgets. It would find this out only after it has hired workers.
 
 use super::{ControlServer, submit::PreparedJob};
-use crate::{credit, driver::Driver, home::Provide, views::wallet};
+use crate::{credit, driver::Driver, views::wallet};
 use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_home::Provide;
 use pocketmesh_protocol::{
     Inputs,
     compute::{auction::with_margin, jobs::budget::Budget},

@@ -1,9 +1,9 @@
 //! Requests that read and change the settings.
 
 use super::ControlServer;
-use crate::home::EditError;
 use pocketmesh_api::config::{CHANGE_SETTING, LIST_SETTINGS};
 use pocketmesh_api::{Answer, Api, ChangeSetting, Code, Configuration, Failure};
+use pocketmesh_home::EditError;
 use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {

@@ -3,8 +3,6 @@
 
 use super::server::ControlServer;
 use crate::{
-    answers::{on_disk, stopping},
-    clock::wall,
     compute::{
         outputs::Outputs,
         pins,
@@ -15,10 +13,11 @@ use crate::{
     },
     disk::set_aside,
     driver::{Driver, Request},
-    views::reasons,
 };
 use pocketmesh_api::{Answer, Failure, Finding, Model, reason};
 use pocketmesh_blobs::Store;
+use pocketmesh_host::answers::{on_disk, stopping};
+use pocketmesh_io::now;
 use pocketmesh_types::{BlobId, JobId, UnixTime};
 use std::sync::Arc;
 
@@ -28,7 +27,7 @@ const TRUSTED_MS: u64 = 60_000;
 
 /// Whether the outputs of a job that ended at this time need not be hashed again.
 pub(super) fn is_recent(end: UnixTime) -> bool {
-    wall().0.abs_diff(end.0) < TRUSTED_MS
+    now().0.abs_diff(end.0) < TRUSTED_MS
 }
 
 /// Looks for damage in the results of a finished job, and returns whether it has lost any. Those
@@ -36,7 +35,7 @@ pub(super) fn is_recent(end: UnixTime) -> bool {
 pub(super) async fn check(server: &ControlServer, id: JobId) -> Answer<bool> {
     match examine(server, id, true).await? {
         Some(loss) if loss.is_restorable() => {
-            Err(Failure::internal(reasons::line(&loss.finding(&id))))
+            Err(Failure::internal(reason::line(&loss.finding(&id))))
         }
         loss => Ok(loss.is_some()),
     }

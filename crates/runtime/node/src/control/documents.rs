@@ -1,13 +1,11 @@
 //! Keeps the documents of batches in a folder of their own. specs/protocol/api.md §9.
 
 use super::ControlServer;
-use crate::{
-    answers,
-    disk::retention::{self, Why},
-    home::Home,
-};
+use crate::disk::retention::{self, Why};
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_home::Home;
+use pocketmesh_host::answers;
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_io::files::unless_absent;
 use pocketmesh_openai::Documents;

@@ -7,7 +7,6 @@
 mod added;
 
 use crate::{
-    answers::{on_disk, put_failure},
     blobs::trees,
     compute::{checks, misses, results::FilteredResults, sent},
     shortage::outlast,
@@ -19,6 +18,7 @@ use pocketmesh_api::{
     files::{OutputLink, Seen},
 };
 use pocketmesh_blobs::Store;
+use pocketmesh_host::answers::{on_disk, put_failure};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_native::{self as native, Changes};
 use pocketmesh_protocol::FinalTask;

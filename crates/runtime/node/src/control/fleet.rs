@@ -1,15 +1,13 @@
 //! The owner's view of the fleet. specs/protocol/fleet.md.
 
 use super::server::ControlServer;
-use crate::{
-    answers::stopping,
-    driver::{Driver, Request},
-    home::device_name,
-};
+use crate::driver::{Driver, Request};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Fleet, FleetChange, FleetCode, FleetMember, InviteDevice,
 };
+use pocketmesh_home::device_name;
+use pocketmesh_host::answers::stopping;
 use pocketmesh_protocol::{FleetCommand, Reply};
 use pocketmesh_wire::Key;
 use std::sync::Arc;

@@ -2,15 +2,16 @@
 
 use super::{ControlServer, config::failure_of, fleet, native};
 use crate::{
-    answers::on_disk,
     driver::Driver,
-    grants::{self as rows, Kind, Row, Table, lists, removals::Offer},
+    grants::{lists, removals::Offer},
     views::{grants, members, trust},
 };
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Fleet, FleetChange, Grant,
     grant::{CHANGE_GRANT, DeviceGrant, GET_GRANT_TABLE, GrantChange, GrantKey, LIST_GRANTS},
 };
+use pocketmesh_home::grants::{self as rows, Kind, Row, Table};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_protocol::grants::Class;
 use std::{io, sync::Arc};
 

@@ -2,8 +2,9 @@
 //! has to be told. specs/protocol/api.md §4.
 
 use super::ControlServer;
-use crate::{answers::on_disk, compute::results::FilteredResults, driver::Driver};
+use crate::{compute::results::FilteredResults, driver::Driver};
 use pocketmesh_api::{Answer, ResultScope};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_types::{JobId, RangeSet, TaskIndex};
 
 /// Like [`ControlServer::with_result`], for a request that sends the outputs.

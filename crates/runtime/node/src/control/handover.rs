@@ -1,11 +1,9 @@
 //! Starts the jobs that members and guests hand over to this device. specs/protocol/custody.md.
 
 use super::{ControlServer, run, submit};
-use crate::{
-    answers::on_disk,
-    services::custody::{Jobs, SaveTicket, StartJob},
-};
+use crate::services::custody::{Jobs, SaveTicket, StartJob};
 use pocketmesh_api::{Answer, Failure, RunJob, Start, endpoint::Items, run::RunLine};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_types::{BlobId, JobId};
 use std::{fs::File, sync::Arc};
 

@@ -2,18 +2,16 @@
 //! specs/protocol/membership.md §2.
 
 use super::{mesh::command_mesh, server::ControlServer};
-use crate::{
-    answers::stopping,
-    clock::wall,
-    home::{
-        self,
-        address::{outer_ip, port, scope},
-        in_ascii, owner_name,
-    },
-    views::members,
-};
+use crate::views::members;
 use pocketmesh_api::mesh::{Invite, Meeting, MeshInvitation, MeshReply, Scope};
 use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_home::{
+    self as home,
+    address::{outer_ip, port, scope},
+    in_ascii, owner_name,
+};
+use pocketmesh_host::answers::stopping;
+use pocketmesh_io::now;
 use pocketmesh_network::{Listing, Multiaddr, direct_ip, lookup_address};
 use pocketmesh_protocol::{
     Reply,
@@ -55,7 +53,7 @@ pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<Me
         let guest = server.with_driver(move |driver| members::guest(driver.peer(), &named));
         (Right::Closed(ticket), guest.await?)
     } else if is_for_anybody {
-        let expires = valid_for.map(|span| wall() + span);
+        let expires = valid_for.map(|span| now() + span);
         (Right::Open(expires), members::Guest::default())
     } else {
         return Err(invalid(
@@ -201,7 +199,7 @@ fn terms(request: &Invite, valid_for: Option<Duration>) -> Answer<Terms> {
     Ok(Terms {
         owner,
         devices,
-        expires: wall() + valid_for.unwrap_or(VALID_FOR),
+        expires: now() + valid_for.unwrap_or(VALID_FOR),
     })
 }
 

@@ -1,8 +1,8 @@
 //! Opens the API's HTTP ports, and writes their addresses and tokens to the data folder.
 //! specs/protocol/api.md §7.
 
-use crate::home::{Home, layout};
 use pocketmesh_api::{Loopback, ModelPort, Secret, Tokens};
+use pocketmesh_home::{Home, layout};
 use pocketmesh_io::atomic_file::{self, Access};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::{fs, io};

@@ -4,15 +4,13 @@ use super::{
     invite::{exchange_replies, invite},
     server::ControlServer,
 };
-use crate::{
-    answers::stopping,
-    home::in_ascii,
-    views::{health, members},
-};
+use crate::views::{health, members};
 use pocketmesh_api::mesh::{
     CHANGE_MESH, EXCHANGE_REPLIES, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
 };
 use pocketmesh_api::{Answer, Api, Code, Failure};
+use pocketmesh_home::in_ascii;
+use pocketmesh_host::answers::stopping;
 use pocketmesh_protocol::{Reply, membership::Command};
 use std::{sync::Arc, time::Duration};
 

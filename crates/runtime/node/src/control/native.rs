@@ -1,11 +1,12 @@
 //! Says who is trusted and where native tasks may run, and prepares native jobs.
 
 use super::{ControlServer, submit};
-use crate::{answers::on_disk, compute::sent, driver::Driver, views::trust};
+use crate::{compute::sent, driver::Driver, views::trust};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, JobPrograms, Limits, NativeDevice, NativeStatus, Refusal,
     TrustStatus, native::GET_NATIVE, trust::GET_TRUST,
 };
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_protocol::{JobOptions, compute::Placement};
 use pocketmesh_types::{BlobId, JobSpec, NativeNeeds, PeerId, placeholder::Row};
 use std::{collections::BTreeMap, sync::Arc};

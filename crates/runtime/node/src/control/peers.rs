@@ -1,9 +1,9 @@
 //! The requests for the connected peers, and for the bootstrap list.
 
 use super::server::ControlServer;
-use crate::answers::stopping;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
+use pocketmesh_host::answers::stopping;
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::measures::Measures;
 use pocketmesh_types::UnixTime;
@@ -86,6 +86,6 @@ fn peer_of(info: PeerInfo, measures: &Measures) -> Peer {
         via: info.via,
         rtt_ms: info.round_trip.map(|time| time.as_secs_f64() * 1e3),
         agent: Some(info.agent).filter(|agent| !agent.is_empty()),
-        since: UnixTime(crate::clock::wall().0.saturating_sub(connected_for)),
+        since: UnixTime(pocketmesh_io::now().0.saturating_sub(connected_for)),
     }
 }

@@ -3,7 +3,6 @@
 
 use super::server::ControlServer;
 use crate::{
-    answers::{on_disk, put_failure, stopping},
     blobs::builtins,
     compute::checks::program_refusal,
     shortage::{Shortage, outlast},
@@ -12,6 +11,7 @@ use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{
     Answer, Builtin, CheckedPrograms, Code, Compiling, Failure, JobPrograms, Refusal,
 };
+use pocketmesh_host::answers::{on_disk, put_failure, stopping};
 use pocketmesh_sandbox::{self as sandbox, LoadError, ProgramError};
 use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;

@@ -6,13 +6,13 @@ use super::{
     server::{ControlServer, ask},
 };
 use crate::{
-    answers::stopping,
     compute::results::{FilteredResults, ResultFilter, stdout_of},
     driver::Driver,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_blobs::Store;
+use pocketmesh_host::answers::stopping;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::JobId;
 use std::io::{self, Read};

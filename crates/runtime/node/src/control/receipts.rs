@@ -1,11 +1,9 @@
 //! Returns the receipts of a job, gathered from the journal.
 
 use super::server::ControlServer;
-use crate::{
-    answers::in_pieces,
-    credit::receipts::{self, GatherError},
-};
+use crate::credit::receipts::{self, GatherError};
 use pocketmesh_api::{Answer, Chunks, Code, Failure};
+use pocketmesh_host::answers::in_pieces;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{JobId, PeerId};
 use std::time::Duration;

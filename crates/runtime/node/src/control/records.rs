@@ -2,8 +2,6 @@
 
 use super::server::ControlServer;
 use crate::{
-    answers::in_pieces,
-    clock::wall,
     credit::recent,
     measures::DAYS,
     views::{reputation, wallet},
@@ -15,7 +13,8 @@ use pocketmesh_api::{
 };
 use pocketmesh_api::{reputation::LIST_REPUTATIONS, wallet::GET_WALLET};
 use pocketmesh_exit::log::day_of;
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_host::answers::in_pieces;
+use pocketmesh_io::{now, spawn_blocking};
 use std::{fmt::Display, sync::Arc};
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
@@ -48,11 +47,17 @@ async fn recent_payments(server: &ControlServer, (): ()) -> Answer<RecentPayment
 
 async fn earnings(server: &ControlServer, (): ()) -> Answer<Earnings> {
     let home = server.home().clone();
-    let first_day = day_of(wall()).saturating_sub(DAYS - 1);
+    let first_day = day_of(now()).saturating_sub(DAYS - 1);
     let receipts = from_disk(move || crate::credit::earnings::read(&home, first_day)).await?;
     server
         .with_driver(move |driver| {
-            crate::views::earnings::earnings(driver.earning_facts(), receipts, first_day)
+            let offerings = driver.services().offerings(driver.config());
+            crate::views::earnings::earnings(
+                driver.earning_facts(),
+                &offerings,
+                receipts,
+                first_day,
+            )
         })
         .await
 }

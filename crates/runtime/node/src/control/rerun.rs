@@ -11,9 +11,7 @@ use super::{
     submit::{self, PreparedJob},
 };
 use crate::{
-    answers::on_disk,
     blobs::trees,
-    clock,
     compute::{
         parts,
         results::{ResultFilter, inherited::Inherited},
@@ -22,6 +20,7 @@ use crate::{
     views::answer,
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_io::{spawn, spawn_blocking};
 use pocketmesh_protocol::{
     Inputs, JobOptions, ReduceSpec,
@@ -121,7 +120,7 @@ async fn prepare(
         files: files.list,
         profile,
         budget,
-        epoch: clock::wall(),
+        epoch: pocketmesh_io::now(),
         nonce: submit::nonce()?,
         ..earlier.spec
     };

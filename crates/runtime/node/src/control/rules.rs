@@ -1,9 +1,10 @@
 //! Requests that concern the owner's rules. specs/protocol/device.md.
 
 use super::ControlServer;
-use crate::{answers::stopping, driver::Request};
+use crate::driver::Request;
 use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
 use pocketmesh_api::{Answer, Api, Rules, SetMode};
+use pocketmesh_host::answers::stopping;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -29,7 +30,7 @@ impl ControlServer {
         replied.await.map_err(|_| stopping())?
     }
 
-    /// See [`EventLoop::go_online`](crate::services::EventLoop::go_online).
+    /// See [`EventLoop::go_online`](pocketmesh_host::EventLoop::go_online).
     pub(super) async fn go_online(&self) -> Answer<()> {
         self.event_loop.go_online().await
     }

@@ -2,7 +2,6 @@
 
 use super::{live::LIVE_STREAMS_MAX, run::STARTS_MAX};
 use crate::{
-    answers::stopping,
     blobs::Exchange,
     compute::{
         followed::Prefix,
@@ -11,13 +10,13 @@ use crate::{
         results::{FilteredResults, ResultFilter, Results},
     },
     driver::{Driver, Handles, Request},
-    home::Home,
-    services::EventLoop,
     views::detail,
 };
 use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Code, Failure, JobSummary, ResultScope};
 use pocketmesh_blobs::Store;
+use pocketmesh_home::Home;
+use pocketmesh_host::{EventLoop, answers::stopping};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, Reply};
 use pocketmesh_sandbox::Executor;

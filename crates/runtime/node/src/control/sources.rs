@@ -1,9 +1,9 @@
 //! Fetches the blobs that a submitted job names and that this peer does not have.
 
 use super::server::ControlServer;
-use crate::answers::{put_failure, stopping};
 use pocketmesh_api::{Answer, Refusal, Source};
 use pocketmesh_blobs::{Durability, FetchError, Wanted};
+use pocketmesh_host::answers::{put_failure, stopping};
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::sync::Arc;
 

@@ -2,7 +2,6 @@
 
 use super::{damage, jobs, server::ControlServer};
 use crate::{
-    answers::stopping,
     driver::{Driver, Request},
     views::{detail, earnings, health, members, reasons::debt, trust, why::earning},
 };
@@ -12,6 +11,7 @@ use pocketmesh_api::{
     earnings::Engagement,
     status::{GET_STATUS, STOP_DAEMON, ServiceProblem},
 };
+use pocketmesh_host::answers::stopping;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::text::count;
 use std::sync::Arc;
@@ -114,7 +114,10 @@ fn status_of(driver: &Driver, network: String) -> Status {
             reason: provide_reason(driver, &rules),
         },
         rules,
-        chain: driver.services().running.chain.status(),
+        chain: driver
+            .services()
+            .chain()
+            .and_then(crate::services::chain::Chain::status),
         why: earning::causes(
             driver.peer(),
             &driver.observer().auctions,
@@ -141,7 +144,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
         clock_ahead_ms: driver.peer().clock_ahead_ms(),
         clocks: health::clock_warning(driver.peer()),
         native: super::native::status_of(driver),
-        exit: driver.services().running.exit.status(),
+        services: driver.services().status(),
         working: engagements(driver),
         trust: trust::status(
             driver.peer(),

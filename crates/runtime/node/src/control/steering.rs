@@ -1,9 +1,9 @@
 //! The requests that pause, resume and stop jobs.
 
 use super::{ControlServer, budget};
-use crate::answers::stopping;
 use pocketmesh_api::job::{PAUSE_JOB, RESUME_JOB, STOP_JOB};
 use pocketmesh_api::{Answer, Api, Code, Failure, JobSummary, ResumeJob, StopJob};
+use pocketmesh_host::answers::stopping;
 use pocketmesh_protocol::{Reply, compute::Command};
 use pocketmesh_types::JobId;
 use std::{sync::Arc, time::Duration};

@@ -6,8 +6,6 @@ use super::{
     server::ControlServer, working_folder,
 };
 use crate::{
-    answers::{on_disk, put_failure},
-    clock::wall,
     compute::{
         job_blobs, pins,
         results::{
@@ -16,13 +14,14 @@ use crate::{
         },
         split::{self, Described, SplitError, SplitInput},
     },
-    views::{answer, detail, needs, reasons, trust},
+    views::{answer, detail, needs, trust},
 };
 use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Limits, Refusal, RunJob, Start, SubmitJob,
     Submitted,
 };
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_host::answers::{on_disk, put_failure};
+use pocketmesh_io::{now, spawn_blocking};
 use pocketmesh_protocol::{
     FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
     compute::{Command, Placement},
@@ -150,7 +149,7 @@ async fn assemble_run(
         per_gib: request.per_gib.unwrap_or(DEFAULT_PER_GIB),
         budget: request.budget,
         profile: server.executor.profile().newest(),
-        epoch: wall(),
+        epoch: now(),
         nonce: nonce()?,
     };
     let prepared = PreparedJob {
@@ -162,7 +161,7 @@ async fn assemble_run(
         options: JobOptions {
             deadline: request
                 .deadline_ms
-                .map(|left| UnixTime(wall().0.saturating_add(left))),
+                .map(|left| UnixTime(now().0.saturating_add(left))),
             ..options
         },
         results: Vec::new(),
@@ -369,7 +368,7 @@ pub async fn submitted(
         let view = driver.peer().jobs().get(&id)?;
         // A spot check may have ended after the last job, when nobody watched.
         let suspensions = trust::suspensions(driver.peer(), driver.grants());
-        notes.extend(suspensions.map(|it| reasons::line(&it)));
+        notes.extend(suspensions.map(|it| pocketmesh_api::reason::line(&it)));
         notes.extend(needs::notes(driver.peer(), view));
         Some(Submitted {
             id,

@@ -1,11 +1,12 @@
 //! Requests that list and change the supported projects. specs/protocol/support.md.
 
 use super::{ControlServer, config::failure_of};
-use crate::{home, views::support};
+use crate::views::support;
 use pocketmesh_api::{
     Answer, Api,
     support::{END_SUPPORT, GET_SUPPORT, Project, SET_SUPPORT, Support},
 };
+use pocketmesh_home as home;
 use pocketmesh_types::PeerId;
 use std::sync::Arc;
 

@@ -2,11 +2,8 @@
 
 use super::{ControlServer, tasks};
 use crate::{
-    answers::stopping,
-    clock::wall,
     compute::results::ResultFilter,
     driver::{Driver, Request},
-    transfer,
     views::{
         detail,
         reasons::{Fate, requester},
@@ -20,7 +17,8 @@ use pocketmesh_api::{
     Answer, Api, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping,
     Pong, TaskSeats, reason,
 };
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_host::{answers::stopping, transfer};
+use pocketmesh_io::{now, spawn_blocking};
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
@@ -44,7 +42,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn market(server: &ControlServer, (): ()) -> Answer<Market> {
     server
-        .with_driver(|driver| driver.observer().auctions.market(wall()))
+        .with_driver(|driver| driver.observer().auctions.market(now()))
         .await
 }
 
@@ -108,7 +106,7 @@ async fn job_story(server: &ControlServer, id: JobId) -> Answer<Story> {
 
 async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
     let needs = with_job(server, id, |driver, job| {
-        detail::current(driver.peer().jobs(), job).needs(wall())
+        detail::current(driver.peer().jobs(), job).needs(now())
     })
     .await?;
     let peers = with_job(server, id, audience).await?;

@@ -1,8 +1,9 @@
 //! Checks the rows and the paths of a sandboxed job. specs/protocol/working-folder.md.
 
 use super::{ControlServer, native::check_returns};
-use crate::{answers::on_disk, compute::sent};
+use crate::compute::sent;
 use pocketmesh_api::{Answer, Code, Failure, Refusal};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_protocol::Inputs;
 use pocketmesh_types::{JobSpec, placeholder::Row, working_folder::ROW_BYTES_MAX};
 

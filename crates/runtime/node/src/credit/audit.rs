@@ -2,10 +2,8 @@
 //! specs/protocol/ledger.md §6.
 
 use super::{ReadError, open_sealed, owner};
-use crate::{
-    home::Home,
-    journal::{Entry, checkpoint::Content, condense::recompute, replay},
-};
+use crate::journal::{Entry, checkpoint::Content, condense::recompute, replay};
+use pocketmesh_home::Home;
 use pocketmesh_ledger::{
     Audit, Record,
     accounts::Standing,
@@ -68,7 +66,7 @@ pub fn audit(home: &Home) -> Result<Report, AuditError> {
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(report);
     }
-    let context = crate::home::journal_context(home.first_network(), &peer);
+    let context = pocketmesh_home::journal_context(home.first_network(), &peer);
     let mut segments = journal::segments(home.dir(), context).map_err(ReadError::from)?;
     report.begins = segments.first().map_or(0, |first| first.first_sequence);
     let mut before = None;

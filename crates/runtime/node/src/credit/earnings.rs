@@ -1,8 +1,9 @@
 //! Sums up the receipts that this device has got, by day and by service.
 
 use super::{ReadError, open_unchecked, owner, scan};
-use crate::{credit::sum, home::Home};
+use crate::credit::sum;
 use pocketmesh_exit::log::day_of;
+use pocketmesh_home::Home;
 use pocketmesh_ledger::Entry;
 use pocketmesh_protocol::support::GIFT_PRICE;
 use pocketmesh_types::{Charge, Credits, PeerId, Service, UnitPrice};

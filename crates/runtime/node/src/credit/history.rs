@@ -2,7 +2,7 @@
 //! `receipts list`.
 
 use super::{CreditRecord, ReadError, open_sealed, scan};
-use crate::home::Home;
+use pocketmesh_home::Home;
 use pocketmesh_ledger::{
     Accounts, Entry,
     accounts::Standing,

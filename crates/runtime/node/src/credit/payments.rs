@@ -5,7 +5,7 @@ use super::{
     receipts::{SinceSubmission, Tail},
     warnings::Warnings,
 };
-use crate::clock::wall;
+use pocketmesh_io::now;
 use pocketmesh_ledger::{
     Accounts,
     record::{Content, Payment},
@@ -97,7 +97,7 @@ impl Payments {
     pub fn on_journal_failure(&mut self, reason: String) -> Input {
         self.sealed.clear();
         let text = format!("PAYMENTS ARE STOPPED, and no job continues: {reason}");
-        self.warnings.warn(wall(), None, text);
+        self.warnings.warn(now(), None, text);
         Input::CreditFailed { reason }
     }
 

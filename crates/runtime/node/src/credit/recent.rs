@@ -2,8 +2,9 @@
 //! age of the journal.
 
 use super::{CreditRecord, ReadError, open_unchecked, owner, scan_last};
-use crate::{credit::sum, home::Home};
+use crate::credit::sum;
 use pocketmesh_api::{Balance, PaymentSum, RecentPayments};
+use pocketmesh_home::Home;
 use pocketmesh_ledger::{Accounts, Entry, record::Opened};
 use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{Credits, JobId, PeerId, Service, TaskCharge, UnixTime};

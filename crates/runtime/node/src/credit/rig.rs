@@ -1,13 +1,11 @@
 //! Writes a credit history into a data folder, for tests.
 
 use super::open_sealed;
-use crate::{
-    home::{Home, InitOptions},
-    journal::{
-        Appender, Stored,
-        condense::{Condenser, Forgotten},
-    },
+use crate::journal::{
+    Appender, Stored,
+    condense::{Condenser, Forgotten},
 };
+use pocketmesh_home::{Home, InitOptions};
 use pocketmesh_ledger::{
     Accounts, Record,
     record::{Content, Payment},
@@ -204,7 +202,7 @@ impl Books {
     }
 
     pub fn context(&self) -> Hash {
-        crate::home::journal_context(self.home.first_network(), &self.me())
+        pocketmesh_home::journal_context(self.home.first_network(), &self.me())
     }
 
     fn append(

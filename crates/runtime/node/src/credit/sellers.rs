@@ -1,6 +1,6 @@
 //! Which of this device's debtors work for others. The debts of the rest buy nothing.
 
-use crate::clock::wall;
+use pocketmesh_io::now;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::{
     BlobId, JobId, NoBidReason, PeerId, PerGib, Price, job::TaskLimits, limits,
@@ -46,7 +46,7 @@ impl Sellers {
             limits: TaskLimits::default(),
             ceiling: CEILING,
             per_gib: PER_GIB,
-            expires: wall() + limits::OFFER_LIFE,
+            expires: now() + limits::OFFER_LIFE,
         };
         Some(Probe {
             id: PROBE_ID,

@@ -1,7 +1,7 @@
 //! The warnings about payments that the owner gets to see.
 
-use crate::clock::wall;
 use pocketmesh_api::JobEvent;
+use pocketmesh_io::now;
 use pocketmesh_protocol::settlement::{Agreement, Event};
 use pocketmesh_types::{PeerId, UnixTime};
 use std::collections::VecDeque;
@@ -76,7 +76,7 @@ impl Warnings {
                 (Some(client), text)
             }
         };
-        self.warn(wall(), about, text);
+        self.warn(now(), about, text);
     }
 
     /// The warnings for the wallet, oldest first.

@@ -2,14 +2,10 @@
 //! specs/protocol/device.md §5.
 
 use super::{Device, recorder::Recorder, settings::Settings};
-use crate::{
-    blobs::Exchange,
-    compute::ahead::AheadOfNeed,
-    disk::space,
-    home::{Config, Home},
-};
+use crate::{blobs::Exchange, compute::ahead::AheadOfNeed};
 use pocketmesh_api::{self as api, Answer, Failure, Finding, SetMode, reason};
 use pocketmesh_device::{Due, Reason};
+use pocketmesh_home::{Config, Home, space};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_sandbox::Executor;

@@ -1,8 +1,8 @@
 //! Keeps the device's [`Log`] up to date and on disk. specs/protocol/device.md §10.
 
 use super::Device;
-use crate::{clock::wall, home::layout};
 use pocketmesh_device::log::Log;
+use pocketmesh_home::layout;
 use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_types::Instant;
 use std::{path::Path, time::Duration};
@@ -29,7 +29,7 @@ impl Recorder {
     /// Notes the start of the daemon. The first check saves it.
     pub fn start(dir: &Path, device: &Device) -> Self {
         let mut log = read_device_log(dir);
-        log.on_start(wall(), device.state.readings().battery);
+        log.on_start(pocketmesh_io::now(), device.state.readings().battery);
         Self {
             log,
             file: file(dir),
@@ -44,27 +44,31 @@ impl Recorder {
         let since = std::mem::replace(&mut self.working_since, is_working.then_some(now));
         let worked = since.map_or(Duration::ZERO, |since| now.since(since));
         let battery = device.state.readings().battery;
-        self.log
-            .on_check(wall(), device.verdict().pause, battery, worked);
+        self.log.on_check(
+            pocketmesh_io::now(),
+            device.verdict().pause,
+            battery,
+            worked,
+        );
         for _ in std::mem::replace(&mut self.kills, kills)..kills {
-            self.log.on_task_killed(wall());
+            self.log.on_task_killed(pocketmesh_io::now());
         }
         self.save();
     }
 
     pub fn on_look(&mut self) {
-        self.log.on_look(wall());
+        self.log.on_look(pocketmesh_io::now());
         self.save();
     }
 
     pub fn stop(&mut self) {
-        self.log.on_stop(wall());
+        self.log.on_stop(pocketmesh_io::now());
         self.save();
     }
 
     /// The number of the last day's kills, if the system keeps killing.
     pub fn frequent_kills(&self) -> Option<usize> {
-        self.log.frequent_kills(wall())
+        self.log.frequent_kills(pocketmesh_io::now())
     }
 
     fn save(&mut self) {

@@ -1,7 +1,7 @@
 //! Follows the changes to `config.toml` while the daemon runs. specs/protocol/device.md §6.
 
-use crate::home::{Config, Home};
 use parking_lot::Mutex;
+use pocketmesh_home::{Config, Home};
 use std::{path::PathBuf, sync::Arc};
 
 /// Notices changes to the configuration, and knows which of them are not in force.

@@ -1,15 +1,12 @@
 //! Chores on the data folder that are too slow for the event loop. specs/protocol/housekeeping.md.
 
 use super::retention;
-use crate::{
-    compute::results::Results,
-    credit::receipts,
-    home::{
-        Home,
-        layout::{Entry, Quota},
-    },
-};
+use crate::{compute::results::Results, credit::receipts};
 use futures::FutureExt;
+use pocketmesh_home::{
+    Home,
+    layout::{Entry, Quota},
+};
 use pocketmesh_io::{Spawned, spawn_blocking};
 use pocketmesh_protocol::Peer;
 use pocketmesh_store::journal::BoxError;

@@ -1,10 +1,8 @@
 //! Decides from the index and the journal whether a data folder may still change its network.
 
 use super::peers;
-use crate::{
-    home::{EditError, Home, change_network, journal_context},
-    journal::{Entry, replay},
-};
+use crate::journal::{Entry, replay};
+use pocketmesh_home::{EditError, Home, change_network, journal_context};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_store::{FolderLock, Index, journal::BoxError};
 

@@ -2,7 +2,7 @@
 //! because the mesh can always provide them again. The addresses of members have a file, since
 //! homes cannot meet without them.
 
-use crate::home::{Home, layout};
+use pocketmesh_home::{Home, layout};
 use pocketmesh_io::{OnDamage, StateFile, spawn_blocking};
 use pocketmesh_network::{Handle, KnownNodes, Multiaddr, SignedListing};
 use pocketmesh_store::{

@@ -12,7 +12,6 @@ use crate::{
         results::Results,
     },
     disk::{Files, retention::Ages, set_aside},
-    home::{Home, KeyError},
     journal::{
         Appender, Entry, HighWaterMark,
         checkpoint::Content,
@@ -21,6 +20,7 @@ use crate::{
     },
 };
 use pocketmesh_blobs::Store;
+use pocketmesh_home::{Home, KeyError};
 use pocketmesh_ledger::journal::{HeaderError, ReadError};
 use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
 use pocketmesh_store::{
@@ -206,7 +206,7 @@ impl<'a> Replay<'a> {
         forgotten: Forgotten,
     ) -> Result<journal::Opened, journal::OpenError> {
         let me = self.peer.settlement().accounts().me();
-        let context = crate::home::journal_context(home.first_network(), &me);
+        let context = pocketmesh_home::journal_context(home.first_network(), &me);
         let path = home.journal();
         let inspected = if path.exists() {
             // A replay writes results again. One that stopped at damage would leave fewer than it

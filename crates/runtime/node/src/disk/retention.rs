@@ -9,7 +9,7 @@ mod ages;
 
 pub use ages::Ages;
 
-use crate::home::{Home, Storage};
+use pocketmesh_home::{Home, Storage};
 use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_store::journal;
 use pocketmesh_types::{Instant, JobId};

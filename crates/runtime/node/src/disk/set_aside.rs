@@ -4,12 +4,10 @@
 //! Results stay in their folders, so a journal that is restored finds them. No list of them is
 //! stored: a folder is set aside for as long as the journal does not know its job.
 
-use crate::{
-    compute::{pins, results::Results},
-    home::Home,
-};
+use crate::compute::{pins, results::Results};
 use pocketmesh_api::{Finding, reason};
 use pocketmesh_blobs::Store;
+use pocketmesh_home::Home;
 use pocketmesh_io::atomic_file;
 use pocketmesh_store::journal;
 use pocketmesh_types::{JobId, text::count};

@@ -7,9 +7,10 @@ mod grants;
 pub mod jobs;
 mod sent;
 
-use crate::{
-    compute::results::Results,
-    home::{Home, LAYOUT, OLDEST_LAYOUT, Storage},
+use crate::compute::results::Results;
+use pocketmesh_home::{
+    Home, LAYOUT, OLDEST_LAYOUT, Storage,
+    services::{self, Change},
 };
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_store::{Index, journal::BoxError};
@@ -97,6 +98,8 @@ pub(crate) fn migrate(home: &mut Home, index: &Index) -> Result<(), BoxError> {
     for step in pending(home) {
         tracing::warn!("upgrading the data folder: {}", step.change);
         (step.run)(home, index)?;
+        let to = home.layout() + 1;
+        services::announce(home.dir(), Change::Upgrade { to })?;
         home.raise_layout()?;
     }
     Ok(())

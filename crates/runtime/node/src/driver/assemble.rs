@@ -2,7 +2,6 @@
 
 use super::{Commands, Driver, EventSources, Mesh, Request};
 use crate::{
-    admission::Gate,
     blobs::{Exchange, FetchEnded},
     clock::Clock,
     compute::{
@@ -11,16 +10,16 @@ use crate::{
     },
     credit::payments::Payments,
     device::{Device, Enforcer, settings::Settings},
-    disk::{Disk, recover::Recovered, space::DiskMonitor},
-    folder,
+    disk::{Disk, recover::Recovered},
     grants::{GrantFiles, removals::Removals},
-    home::{Home, Size},
     measures::Measuring,
-    services::{EventLoop, Services, Shared, chain::Plugin},
+    services::{Services, chain::Plugin},
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
+use pocketmesh_home::{Home, Size, space::DiskMonitor};
+use pocketmesh_host::{EventLoop, Shared, admission::Gate};
 use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_wire::{Key, Signer};
@@ -47,6 +46,7 @@ pub struct Opened {
     pub recovered: Recovered,
     /// Whether the work of others need not wait for the owner's programs.
     pub dedicated: bool,
+    pub services: Vec<pocketmesh_host::Declaration>,
     pub chain: Option<Arc<dyn Plugin>>,
 }
 
@@ -105,7 +105,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         gate,
         key: Arc::clone(&key),
         event_loop,
-        runner: direct,
     };
     let settings = Settings::new(Arc::clone(&handles.home));
     let (device, ahead) = (opened.device, opened.ahead);
@@ -117,10 +116,21 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         clock: Clock::start(),
         peer,
         mesh: Mesh::new(network.clone(), Arc::clone(&key)),
-        disk: Disk::new(recovered.files, store, opened.space, folder::entries()),
+        disk: Disk::new(
+            recovered.files,
+            store,
+            opened.space,
+            pocketmesh_home::layout::all(),
+        ),
         payments: Payments::new(key),
         compute,
-        services: Services::new(shared, exchange.clone(), opened.chain),
+        services: Services::new(
+            &opened.services,
+            shared,
+            exchange.clone(),
+            &direct,
+            opened.chain.as_ref(),
+        ),
         rules: Enforcer::new(device, settings, network, exchange, executor, ahead),
         observer: Observer::default(),
         owner_log: OwnerLog::default(),

@@ -2,7 +2,6 @@
 
 use super::{Driver, LoopError};
 use crate::{
-    clock::wall,
     disk::{
         housekeeping, peers,
         retention::{self, Item, Why},
@@ -10,7 +9,7 @@ use crate::{
     shortage::probe_descriptors,
     views::{job_transfer, members},
 };
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_io::{now, spawn_blocking};
 use pocketmesh_native::sent::PLATFORM;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{
@@ -70,11 +69,11 @@ impl Driver {
     /// Lets the other members of a closed mesh see what this device gives.
     async fn show_card(&mut self) {
         if self.peer.membership().is_some() {
-            let has_exit = self.services.running.exit.status().is_on;
-            let card = members::card(&self.peer, self.config(), self.network(), has_exit);
+            let offerings = self.services.offerings(self.config());
+            let card = members::card(&self.peer, self.config(), self.network(), &offerings);
             // The card goes out with our time, and a phone's connections outlast its sleep.
             if self.config().frugal {
-                self.tell(Input::WallClock(wall())).await;
+                self.tell(Input::WallClock(now())).await;
             }
             self.tell(membership::Input::Card(card)).await;
             self.mesh.rename(&self.home.config().name).await;
@@ -298,7 +297,7 @@ impl Driver {
         self.grants
             .save_hours(&self.peer, self.compute.native().runner());
         self.grants.retry_lending();
-        self.tell(Input::WallClock(wall())).await;
+        self.tell(Input::WallClock(now())).await;
         self.disk
             .begin_chores(&self.home, &self.peer, self.compute.results());
         self.report_mesh().await;
@@ -316,11 +315,7 @@ impl Driver {
                 self.services.activity().partners,
             )
             .await;
-        self.services
-            .running
-            .relay
-            .configure(self.home.config())
-            .await;
+        self.services.relay().configure(self.home.config()).await;
         let mesh = self.mesh.report().await;
         self.tell(mesh).await;
     }

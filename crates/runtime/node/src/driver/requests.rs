@@ -5,17 +5,18 @@
 
 use super::Driver;
 use crate::{
-    clock::wall,
     compute::{Compute, results::loss::Loss},
     credit::payments::Payments,
     device::{Enforcer, RulesReply},
     disk::Disk,
     grants::{GrantFiles, removals::Offer},
-    home::Config,
-    services::{self, Services, View},
+    services::Services,
     views::{detail::JobFacts, earnings, why::Observer},
 };
 use pocketmesh_api::SetMode;
+use pocketmesh_home::Config;
+use pocketmesh_host::View;
+use pocketmesh_io::now;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply};
 use pocketmesh_types::{Instant, JobId, PeerId};
@@ -94,7 +95,7 @@ impl Driver {
             }
             Request::Command { command, reply } => {
                 // A command may hold a time of the wall clock, which may just have been set.
-                let mut effects = self.handle(Input::WallClock(wall()));
+                let mut effects = self.handle(Input::WallClock(now()));
                 let input = self.commands.open(command, Some(reply));
                 effects.extend(self.handle(input));
                 effects
@@ -123,9 +124,9 @@ impl Driver {
     }
 
     /// The same for a request of a service.
-    pub(super) fn on_service(&mut self, request: services::Request) -> Vec<Effect> {
+    pub(super) fn on_service(&mut self, request: pocketmesh_host::Request) -> Vec<Effect> {
         match request {
-            services::Request::Question(ask) => {
+            pocketmesh_host::Request::Question(ask) => {
                 ask(View {
                     peer: &self.peer,
                     config: self.config(),
@@ -135,8 +136,8 @@ impl Driver {
                 });
                 Vec::new()
             }
-            services::Request::Input(input) => self.handle(*input),
-            services::Request::Wake => {
+            pocketmesh_host::Request::Input(input) => self.handle(*input),
+            pocketmesh_host::Request::Wake => {
                 self.rules.stay_online();
                 self.enforce_rules()
             }

@@ -5,16 +5,15 @@
 
 mod check;
 
-use super::{entries, entry_of};
-use crate::{
-    compute::results::{NOTES, Results},
-    home::{
-        Home, KeyError, journal_context,
-        layout::{self, Backup, Pattern},
-    },
+use super::entry_of;
+use crate::compute::results::{NOTES, Results};
+use check::Promised;
+use pocketmesh_home::services::Change;
+use pocketmesh_home::{
+    Home, KeyError, journal_context,
+    layout::{self, Backup, Pattern},
     services,
 };
-use check::Promised;
 use pocketmesh_io::{
     atomic_file::{self, Access},
     files::unless_absent,
@@ -79,7 +78,7 @@ pub enum BackupError {
 
 /// What every backup leaves out.
 pub fn omissions() -> impl Iterator<Item = Omission> {
-    entries().iter().filter_map(|entry| match entry.backup {
+    layout::all().iter().filter_map(|entry| match entry.backup {
         Backup::LeftOut { remedy } => Some(Omission {
             name: entry.name,
             contents: entry.contents,
@@ -147,7 +146,7 @@ pub fn copy(
     }
     copier.tree(&home.blobs())?;
     let mut faults = promised.faults(home, to, || (copier.progress)(copier.copied))?;
-    let copied = entries()
+    let copied = layout::all()
         .iter()
         .filter(|entry| entry.backup == Backup::Copied);
     let damage = copied.flat_map(|entry| entry.check(home.dir()));
@@ -157,7 +156,7 @@ pub fn copy(
 
 /// Makes a data folder of the copy at `dir`. Call this when all of it is on disk.
 pub fn complete(home: &Home, dir: &Path) -> Result<(), BackupError> {
-    services::on_copied(dir).map_err(at(dir))?;
+    services::announce(dir, Change::Copied).map_err(at(dir))?;
     let path = layout::VERSION.path(dir);
     let version = format!("{}\n", home.layout());
     atomic_file::replace(&path, version.as_bytes(), Access::Owner).map_err(at(&path))

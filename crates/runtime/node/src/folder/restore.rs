@@ -11,15 +11,14 @@ use super::{
     backup::{self, BackupError, Copied},
     entry_of,
 };
-use crate::{
-    home::{
-        Home, KeyError, OpenError, is_foreign_journal, journal_context,
-        layout::{self, Restore},
-    },
-    services,
-};
 use exchange::Exchange;
 use pocketmesh_device::State;
+use pocketmesh_home::services::Change;
+use pocketmesh_home::{
+    Home, KeyError, OpenError, is_foreign_journal, journal_context,
+    layout::{self, Restore},
+    services,
+};
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, LockError, journal};
 use pocketmesh_types::mode::Mode;
@@ -162,7 +161,11 @@ impl Prepared {
             is_paused: has_peer(dir) && Home::config_in(dir).is_err(),
             had_journal: records::carry_over(dir, &copy, context).map_err(RestoreError::Journal)?,
         };
-        services::on_restoring(dir, &copy, prepared.report.had_journal).map_err(at(dir))?;
+        let change = Change::Restoring {
+            copy: &copy,
+            had_journal: prepared.report.had_journal,
+        };
+        services::announce(dir, change).map_err(at(dir))?;
         prepared.save().map_err(at(dir))?;
         Ok(prepared)
     }
@@ -263,6 +266,9 @@ fn require_match(backup: &Home, dir: &Path) -> Result<(), RestoreError> {
     }
     if let Err(error @ OpenError::OtherVersion { .. }) = Home::open(dir) {
         return Err(error.into());
+    }
+    if let Some(service) = services::missing_in(dir) {
+        return Err(OpenError::MissingService(dir.into(), service).into());
     }
     let stays = |file: fs::DirEntry| {
         entry_of(Path::new(&file.file_name()))

@@ -1,6 +1,6 @@
 //! The time that this device has lent and borrowed. It is a gift, so the numbers decide nothing.
 
-use crate::home::layout::LENT_TIME;
+use pocketmesh_home::layout::LENT_TIME;
 use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_native::Runner;
 use pocketmesh_protocol::Peer;

@@ -1,41 +1,16 @@
 //! The rows of the table that are lists in the settings, where people and scripts edit them.
 //! specs/protocol/grants.md §2.
 
-use crate::home::{Config, EditError, Home};
+use pocketmesh_home::{Config, EditError, Home};
 use pocketmesh_protocol::grants::{Change, Grant, Kind};
 use pocketmesh_types::PeerId;
-use std::collections::BTreeSet;
-
-/// The key of a kind's list, if it is a plain one.
-fn list_of(config: &mut Config, kind: Kind) -> Option<(&'static str, &mut BTreeSet<PeerId>)> {
-    match kind {
-        Kind::Deny => Some(("deny.requesters", &mut config.deny.requesters)),
-        Kind::Allow => Some(("allow.requesters", &mut config.allow.requesters)),
-        Kind::Keep => Some(("keep.friends", &mut config.keep.friends)),
-        Kind::KeepForever => Some(("keep.forever", &mut config.keep.forever)),
-        Kind::Support
-        | Kind::Trust
-        | Kind::Lend
-        | Kind::Native
-        | Kind::Exit
-        | Kind::Model
-        | Kind::Guest
-        | Kind::Custodian
-        | Kind::Fleet => None,
-    }
-}
 
 /// All rows in these settings.
 pub fn grants(config: &Config) -> impl Iterator<Item = Grant> {
-    let lists = [
-        (Kind::Deny, &config.deny.requesters),
-        (Kind::Allow, &config.allow.requesters),
-        (Kind::Keep, &config.keep.friends),
-        (Kind::KeepForever, &config.keep.forever),
-    ];
-    let listed = lists
-        .into_iter()
-        .flat_map(|(kind, list)| list.iter().map(move |&it| Grant::new(it, kind)));
+    let listed = config.peer_lists().flat_map(|list| {
+        let peers = list.peers.iter();
+        peers.map(move |&peer| Grant::new(peer, list.kind))
+    });
     let projects = config.support.projects.iter();
     listed.chain(projects.map(|it| Grant::new(it.project, Kind::Support)))
 }
@@ -69,11 +44,12 @@ fn replace(
     new: Option<PeerId>,
 ) -> Result<(), EditError> {
     let mut config = home.reread()?;
-    if let Some((key, list)) = list_of(&mut config, kind) {
-        list.retain(|it| Some(*it) != old);
-        list.extend(new);
+    if let Some(list) = config.peer_lists().find(|list| list.kind == kind) {
+        let mut peers = list.peers.clone();
+        peers.retain(|it| Some(*it) != old);
+        peers.extend(new);
         // A list of ids looks the same in JSON and in TOML.
-        return home.change_setting(key, Some(&serde_json::json!(list).to_string()));
+        return home.change_setting(list.key, Some(&serde_json::json!(peers).to_string()));
     }
     let projects = &mut config.support.projects;
     // A share that the new device has already is the owner's later word.

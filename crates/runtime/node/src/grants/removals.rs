@@ -1,8 +1,12 @@
 //! Keeps the table in step with the members of a closed mesh. specs/protocol/grants.md §3.
 
-use super::{Grant, Kind, Row, Rows, Table, lists};
-use crate::home::{Config, Home, layout::KNOWN_MEMBERS};
+use super::lists;
 use parking_lot::Mutex;
+use pocketmesh_home::{
+    Config, Home,
+    grants::{Grant, Kind, Row, Rows, Table},
+    layout::KNOWN_MEMBERS,
+};
 use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_protocol::{
     Peer,

@@ -6,15 +6,17 @@
 pub(crate) mod entries;
 mod handlers;
 
-use super::{
-    Activity, Context, Declaration, Grants, Health, Request, Rules, Service, StreamLimits,
-};
-use crate::{admission::Admitted, answers::on_disk, home::Config, services::View};
 use futures::{
     AsyncReadExt, AsyncWriteExt, FutureExt,
     future::{self, BoxFuture},
 };
 use pocketmesh_api::{Answer, Api, Grant, chain::ChainStatus, reason};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Request, Rules, Service, StreamLimits, View,
+    admission::Admitted, answers::on_disk,
+};
 use pocketmesh_io::spawn;
 use pocketmesh_ledger::driver::{Backing, Dealings};
 use pocketmesh_protocol::{Input, Peer};
@@ -99,7 +101,7 @@ impl Daemon {
 
 /// The plugin as a service. It does nothing in a daemon that has none.
 #[derive(Clone)]
-pub(crate) struct Chain {
+pub struct Chain {
     plugin: Option<Arc<dyn Plugin>>,
 }
 
@@ -120,11 +122,11 @@ impl Chain {
 impl Service for Chain {
     fn declaration() -> Declaration {
         Declaration {
-            name: "chain",
-            entries: entries::ALL,
+            data: ServiceData::new("chain", entries::ALL),
             reasons: reason::chain::ALL,
             protocol: PROTOCOL,
             streams: RECEIVING_MAX,
+            start: |context| Box::new(Self::new(context, None)),
         }
     }
 

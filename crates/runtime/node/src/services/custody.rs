@@ -9,9 +9,6 @@ pub mod entries;
 mod guest;
 mod steps;
 
-use super::directory::LOOPBACK_BYTES;
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, home::Config, transfer};
 use consents::Consents;
 use custodian::Custodian;
 use futures::{
@@ -20,6 +17,12 @@ use futures::{
 };
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Local, RunJob, Start, endpoint::Items, run::RunLine, server::Tunnel,
+};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted, directory::LOOPBACK_BYTES, transfer,
 };
 use pocketmesh_io::spawn;
 use pocketmesh_protocol::{Input, Peer};
@@ -104,11 +107,11 @@ impl Custody {
 impl Service for Custody {
     fn declaration() -> Declaration {
         Declaration {
-            name: "custody",
-            entries: entries::ALL,
+            data: ServiceData::new("custody", entries::ALL),
             reasons: &[],
             protocol: "custody",
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            start: |context| Box::new(Self::new(context)),
         }
     }
 

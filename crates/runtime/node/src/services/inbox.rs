@@ -1,6 +1,6 @@
 //! Admits and bounds the streams that other peers open with one service.
 
-use super::{Service, StreamLimits, directory::Directory};
+use pocketmesh_host::{Service, StreamLimits, directory::Directory};
 use pocketmesh_network::{Event, Stream};
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, sync::Arc};

@@ -4,21 +4,21 @@
 
 pub mod entries;
 
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{
-    admission::Admitted,
-    clock::wall,
-    device::connects_members,
-    home::Config,
-    views::grants::{admitted, audience},
-};
+use crate::device::connects_members;
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
 use pocketmesh_api::{Answer, Api, Finding, Grant, reason};
-use pocketmesh_io::{OnDamage, StateFile, atomic_file};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted, admitted, audience,
+};
+use pocketmesh_io::{OnDamage, StateFile, atomic_file, now};
 use pocketmesh_network::{Event, Handle, ReachedLimit, RelayDay, RelayLimits};
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Input, Peer,
     services::relay::{self, Effect},
@@ -96,7 +96,7 @@ impl Relay {
         let file = StateFile::new(context.path(entries::COUNTS), on_damage);
         let mut damaged_since = None;
         match file.load() {
-            Ok(Some(day)) => context.network.relayed().resume(day, wall()),
+            Ok(Some(day)) => context.network.relayed().resume(day, now()),
             Ok(None) => {}
             Err(damage) => {
                 tracing::warn!("nothing is relayed: {damage}");
@@ -109,11 +109,6 @@ impl Relay {
             damaged_since,
             unsaved: 0,
         }
-    }
-
-    pub fn perform(&self, effect: Effect) {
-        let Effect::Extend { client, bytes } = effect;
-        self.network.relayed().on_paid(&client, bytes);
     }
 
     /// The protocol counts bytes only while their peer is connected. So it gets the readings before
@@ -159,7 +154,7 @@ impl Relay {
     /// Saves the counts of the day. A failure is no reason to stop relaying.
     pub fn save(&mut self) {
         self.unsaved = 0;
-        let Some(day) = self.network.relayed().day(wall()) else {
+        let Some(day) = self.network.relayed().day(now()) else {
             return;
         };
         if let Err(error) = self.file.save(&Some(day)) {
@@ -171,12 +166,12 @@ impl Relay {
 impl Service for Relay {
     fn declaration() -> Declaration {
         Declaration {
-            name: "relay",
-            entries: entries::ALL,
+            data: ServiceData::new("relay", entries::ALL),
             reasons: reason::relay::ALL,
             // It has no streams, but announcing it is part of the base.
             protocol: "relay/1",
             streams: StreamLimits::per_peer(0),
+            start: |context| Box::new(Self::new(context)),
         }
     }
 
@@ -234,4 +229,10 @@ impl Service for Relay {
     }
 
     fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
+
+    fn perform(&mut self, effect: &ServiceEffect, _: &Peer) {
+        if let ServiceEffect::Relay(Effect::Extend { client, bytes }) = *effect {
+            self.network.relayed().on_paid(&client, bytes);
+        }
+    }
 }

@@ -6,12 +6,17 @@ mod handlers;
 mod host;
 pub mod shares;
 
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk, compute::direct::DirectRunner, home::Config};
+use crate::compute::direct::DirectRunner;
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_device::Reason;
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted, answers::on_disk,
+};
 use pocketmesh_protocol::{Input, Peer, services::answers::TwoOwners};
 use pocketmesh_sharing::{Asker, Holder, Permission, Policy, Shares};
 use pocketmesh_types::{PeerId, Service as Metered};
@@ -59,11 +64,14 @@ impl Sharing {
 impl Service for Sharing {
     fn declaration() -> Declaration {
         Declaration {
-            name: "models",
-            entries: entries::ALL,
+            data: ServiceData {
+                on_change: shares::upgrade,
+                ..ServiceData::new("models", entries::ALL)
+            },
             reasons: reason::sharing::ALL,
             protocol: Metered::Model.name(),
             streams: STREAMS,
+            start: |_| unreachable!("the daemon passes it a runner"),
         }
     }
 

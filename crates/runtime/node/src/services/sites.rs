@@ -10,20 +10,28 @@ mod links;
 pub mod settings;
 mod views;
 
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, clock::wall, home::Config};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::Offering;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted,
+};
+use pocketmesh_io::now;
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Peer,
     services::sites::{Effect, Input, Terms},
 };
 use pocketmesh_types::PeerId;
 use pocketmesh_types::{Service as Metered, site::Verdict};
+use settings::{Edge, Site};
 use std::collections::BTreeSet;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use tokio::task::JoinSet;
@@ -48,24 +56,21 @@ impl Sites {
             tasks: JoinSet::new(),
         }
     }
-
-    pub fn perform(&mut self, effect: Effect) {
-        while self.tasks.try_join_next().is_some() {}
-        if matches!(effect, Effect::Enrol(..)) {
-            self.host.enrolments.fetch_add(1, Relaxed);
-        }
-        self.tasks.spawn(perform(Arc::clone(&self.host), effect));
-    }
 }
 
 impl Service for Sites {
     fn declaration() -> Declaration {
         Declaration {
-            name: "sites",
-            entries: entries::ALL,
+            data: ServiceData {
+                tables: settings::TABLES,
+                manual: include_str!("sites/settings.toml"),
+                saved_words: pocketmesh_sites::saved_words,
+                ..ServiceData::new("sites", entries::ALL)
+            },
             reasons: reason::sites::ALL,
             protocol: Metered::Edge.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            start: |context| Box::new(Self::new(context)),
         }
     }
 
@@ -81,10 +86,10 @@ impl Service for Sites {
             ..
         } = rules;
         self.host.enforce(
-            config.edge.settings(is_paused, peer, wall()),
+            config.table::<Edge>().settings(is_paused, peer, now()),
             peer.capacity().is_disk_full(),
         );
-        let terms = config.site.terms(&config.edge);
+        let terms = config.table::<Site>().terms(config.table::<Edge>());
         let old = self.terms.replace(terms);
         // Without the settings, it would take the edge's files for garbage.
         if old.is_none() {
@@ -115,10 +120,30 @@ impl Service for Sites {
     }
 
     fn grants(&self, _: &Peer, config: &Config) -> Grants {
-        future::ok(grants::all(&config.edge)).boxed()
+        future::ok(grants::all(config.table::<Edge>())).boxed()
     }
 
     fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
+
+    fn perform(&mut self, effect: &ServiceEffect, _: &Peer) {
+        let ServiceEffect::Sites(effect) = effect else {
+            return;
+        };
+        let effect = effect.clone();
+        while self.tasks.try_join_next().is_some() {}
+        if matches!(effect, Effect::Enrol(..)) {
+            self.host.enrolments.fetch_add(1, Relaxed);
+        }
+        self.tasks.spawn(perform(Arc::clone(&self.host), effect));
+    }
+
+    fn offering(&self, config: &Config) -> Option<Offering> {
+        Some(Offering {
+            service: Metered::Edge,
+            is_open: config.table::<Edge>().listen.is_some(),
+            price: None,
+        })
+    }
 }
 
 impl Drop for Sites {

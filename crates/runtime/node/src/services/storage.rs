@@ -19,8 +19,6 @@ mod sync;
 pub mod unfinished;
 mod views;
 
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, home::Config};
 use backups::Backups;
 use futures::{
     FutureExt,
@@ -28,6 +26,14 @@ use futures::{
 };
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::ServiceData;
+use pocketmesh_host::Offering;
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted,
+};
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Peer,
     services::storage::{Effect, Input, KeepTerms, RentTerms},
@@ -35,6 +41,7 @@ use pocketmesh_protocol::{
 use pocketmesh_storage::{Error, Result};
 use pocketmesh_types::PeerId;
 use pocketmesh_types::{limits::SHARD_BYTES_MAX, rental::Candidate};
+use settings::{Keep, Rent};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -69,26 +76,21 @@ impl Storage {
             tasks,
         }
     }
-
-    pub fn perform(&mut self, effect: Effect) {
-        while self.tasks.try_join_next().is_some() {}
-        let host = Arc::clone(&self.host);
-        self.tasks.spawn(async move {
-            if let Err(error) = perform(&host, effect).await {
-                tracing::warn!("storage: {error}");
-            }
-        });
-    }
 }
 
 impl Service for Storage {
     fn declaration() -> Declaration {
         Declaration {
-            name: "storage",
-            entries: entries::ALL,
+            data: ServiceData {
+                tables: settings::TABLES,
+                manual: include_str!("storage/settings.toml"),
+                saved_words: |dir| Ok(pocketmesh_storage::saved_words(dir).ok()),
+                ..ServiceData::new("storage", entries::ALL)
+            },
             reasons: reason::storage::ALL,
             protocol: "storage/1",
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            start: |context| Box::new(Self::new(context)),
         }
     }
 
@@ -109,11 +111,11 @@ impl Service for Storage {
             ..
         } = rules;
         self.host.set_disk_full(peer.capacity().is_disk_full());
-        let keep = config.keep.terms(
+        let keep = config.table::<Keep>().terms(
             config.provide.members,
             is_paused || disk::is_missing(&self.host),
         );
-        let rent = config.rent.terms();
+        let rent = config.table::<Rent>().terms();
         if self
             .host
             .set_room(has_room(peer, &keep) && !config.provide.private)
@@ -165,6 +167,29 @@ impl Service for Storage {
 
     /// A custodian counts only while it is in the fleet.
     fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
+
+    fn perform(&mut self, effect: &ServiceEffect, _: &Peer) {
+        let ServiceEffect::Storage(effect) = effect else {
+            return;
+        };
+        let effect = effect.clone();
+        while self.tasks.try_join_next().is_some() {}
+        let host = Arc::clone(&self.host);
+        self.tasks.spawn(async move {
+            if let Err(error) = perform(&host, effect).await {
+                tracing::warn!("storage: {error}");
+            }
+        });
+    }
+
+    fn offering(&self, config: &Config) -> Option<Offering> {
+        let keep = config.table::<Keep>();
+        Some(Offering {
+            service: pocketmesh_types::Service::Storage,
+            is_open: keep.space.is_some() && !keep.leaving,
+            price: Some(pocketmesh_types::PerGib(keep.price).into()),
+        })
+    }
 }
 
 impl Drop for Storage {

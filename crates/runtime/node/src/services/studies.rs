@@ -9,15 +9,20 @@ mod joined;
 mod own;
 mod views;
 
-use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk, home::Config};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use joined::Joined;
 use own::Own;
 use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Api, reason};
-use pocketmesh_protocol::{Input, Peer, services::studies::Effect};
+use pocketmesh_home::Config;
+use pocketmesh_home::services::{Change, ServiceData};
+use pocketmesh_host::{
+    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    admission::Admitted, answers::on_disk,
+};
+use pocketmesh_protocol::services::Effect as ServiceEffect;
+use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
 use pocketmesh_types::PeerId;
 use pocketmesh_types::Service as Metered;
@@ -49,7 +54,7 @@ struct State {
 
 /// Withdraws every consent in the data folder `dir`, because it is no longer known what they have
 /// spent.
-pub(super) fn on_journal_lost(dir: &Path) -> io::Result<()> {
+fn on_journal_lost(dir: &Path) -> io::Result<()> {
     let folder = StudyFolder::of(dir);
     folder.leave_all(|_| true)?;
     let register = folder.register().unwrap_or_default();
@@ -61,9 +66,18 @@ pub(super) fn on_journal_lost(dir: &Path) -> io::Result<()> {
 }
 
 /// Says in `copy` whether its journal may come to lack spending of the data in the folder `dir`.
-pub(super) fn set_outdated(dir: &Path, copy: &Path, is_outdated: bool) -> io::Result<()> {
+fn set_outdated(dir: &Path, copy: &Path, is_outdated: bool) -> io::Result<()> {
     let register = StudyFolder::of(dir).register().unwrap_or_default();
     StudyFolder::of(copy).set_spending_unknown(&register, is_outdated)
+}
+
+fn on_change(dir: &Path, change: Change<'_>) -> io::Result<()> {
+    match change {
+        Change::Upgrade { .. } => Ok(()),
+        Change::JournalLost => on_journal_lost(dir),
+        Change::Copied => set_outdated(dir, dir, true),
+        Change::Restoring { copy, had_journal } => set_outdated(dir, copy, !had_journal),
+    }
 }
 
 impl Studies {
@@ -81,20 +95,24 @@ impl Studies {
             _first_scan: JoinSet::from_iter([async move { state.own.scan_once().await }]),
         }
     }
-
-    pub fn perform(&self, effect: Effect) {
-        self.state.host.perform(effect);
-    }
 }
 
 impl Service for Studies {
     fn declaration() -> Declaration {
         Declaration {
-            name: "studies",
-            entries: entries::ALL,
+            data: ServiceData {
+                on_change,
+                invitation: |code| {
+                    pocketmesh_study::Invitation::try_from(code.to_owned())
+                        .ok()
+                        .map(|_| "study")
+                },
+                ..ServiceData::new("studies", entries::ALL)
+            },
             reasons: reason::studies::ALL,
             protocol: Metered::Study.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            start: |context| Box::new(Self::new(context)),
         }
     }
 
@@ -166,6 +184,14 @@ impl Service for Studies {
                 tracing::warn!(%error, %study, "failed to leave the study of a removed device");
             }
         }
+    }
+
+    fn perform(&mut self, effect: &ServiceEffect, _: &Peer) {
+        let ServiceEffect::Studies(effect) = effect else {
+            return;
+        };
+        let effect = effect.clone();
+        self.state.host.perform(effect);
     }
 }
 

@@ -2,13 +2,10 @@
 
 use crate::{
     blobs::flows::Flows,
-    clock::wall,
     compute::{Compute, story::Story},
     credit::sum,
-    disk::space::DiskMonitor,
     grants::GrantFiles,
     shortage::Shortage,
-    transfer,
     views::{
         answer,
         estimate::{estimate, native_ms},
@@ -21,6 +18,9 @@ use pocketmesh_api::{
     Spending, reason,
 };
 use pocketmesh_blobs::store::Usage;
+use pocketmesh_home::space::DiskMonitor;
+use pocketmesh_host::transfer;
+use pocketmesh_io::now;
 use pocketmesh_network::{DialError, Handle};
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
@@ -76,7 +76,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let doubt =
         || trust::doubt(facts.peer, facts.grants, view).filter(|_| state == JobState::Complete);
     let loss = facts.compute.results().losses().finding(id).or_else(doubt);
-    let loss = loss.map(|loss| reasons::line(&loss));
+    let loss = loss.map(|loss| reason::line(&loss));
     let loss = loss.or_else(|| contradiction(facts.peer, view, state));
     let state = match state {
         JobState::Complete if loss.is_some() => JobState::Partial,
@@ -106,7 +106,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         finished: view.closed_at().filter(|_| state.is_final()),
         message: match (loss, &refusal) {
             (Some(loss), _) => loss,
-            (None, Some(why)) => format!("{}; {}", standing(facts.peer, view), reasons::line(why)),
+            (None, Some(why)) => format!("{}; {}", standing(facts.peer, view), reason::line(why)),
             (None, None) => message_of(facts, view, reduction, state, wait.as_ref()),
         },
         disk: None,
@@ -212,7 +212,7 @@ pub fn why_expired(facts: JobFacts<'_>, id: &JobId) -> Option<String> {
         },
         _ => return None,
     };
-    Some(reasons::line(&finding))
+    Some(reason::line(&finding))
 }
 
 /// The shortage on this device that a run, a read or a fetch of the job waits for.
@@ -228,7 +228,7 @@ fn shortage_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
 fn lack_of_room(facts: JobFacts<'_>, view: JobView<'_>) -> Finding {
     let usage = facts.compute.store_usage();
     if facts.space.is_the_limit(usage.used_bytes, facts.quota) {
-        return reasons::of_job(&WaitReason::DiskFull, &view.needs(wall()));
+        return reasons::of_job(&WaitReason::DiskFull, &view.needs(now()));
     }
     let records = facts.quota.saturating_sub(usage.quota_bytes);
     reasons::of_quota(&Usage {
@@ -247,7 +247,7 @@ fn message_of(
 ) -> String {
     match state {
         JobState::Waiting | JobState::Running => match wait {
-            Some(wait) => reasons::line(wait),
+            Some(wait) => reason::line(wait),
             None => standing(facts.peer, view),
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
@@ -316,7 +316,7 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
         let remedy = reason::mesh::OTHER_RELEASE.remedy();
         return Finding::new(reason::job::NO_PEERS, text, remedy);
     }
-    let mut finding = reasons::of_job(reason, &view.needs(wall()));
+    let mut finding = reasons::of_job(reason, &view.needs(now()));
     if *reason == WaitReason::NoPeers && facts.network.is_offline() {
         finding = transfer::offline(reason::job::NO_PEERS);
     } else if *reason == WaitReason::NoPeers && facts.peer.membership().is_some() {
@@ -400,7 +400,7 @@ fn standing(peer: &Peer, view: JobView<'_>) -> String {
             seats,
             refused: None,
         };
-        reasons::of_job(&few, &view.needs(wall())).text
+        reasons::of_job(&few, &view.needs(now())).text
     } else if view.held() > 0 {
         format!(
             "{}; {} results have arrived and are held until their audits agree",
@@ -453,7 +453,7 @@ fn reducing(jobs: &Jobs, reduction: Option<&Reduction>, wait: Option<&Finding>) 
         None => "all tasks are done; the reduce program runs".into(),
         Some(level) => {
             let number = reduction.map_or(0, |reduction| reduction.levels().len());
-            let why = wait.map(|wait| format!("; {}", reasons::line(wait)));
+            let why = wait.map(|wait| format!("; {}", reason::line(wait)));
             format!(
                 "all tasks are done; level {number} of the reduce tree is job {}: {} of {} runs \
                  are done{}",
@@ -574,7 +574,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         fuel: Fuel(0),
         owed: owed.max(sum(rows.iter().map(workers::without_fees))),
         created: summary.created,
-        finished: summary.finished.unwrap_or_else(wall),
+        finished: summary.finished.unwrap_or_else(now),
         stdout: match reduction.and_then(Reduction::outcome) {
             Some(Ok(outcome)) => outcome.stdout,
             _ => Output::default(),

@@ -6,14 +6,12 @@ use super::{
     why::{Observer, earning},
 };
 use crate::{
-    clock::wall,
     credit::{
         earnings::{GIGAFUEL, Receipts},
         sum,
     },
     device::Device,
     grants::hours::Totals,
-    home::Config,
     measures::Measuring,
 };
 use pocketmesh_api::{
@@ -21,9 +19,12 @@ use pocketmesh_api::{
     earnings::{Earned, Earnings, Engagement, LentTime, Purchase, Quantity},
     reason,
 };
+use pocketmesh_home::Config;
+use pocketmesh_host::Offering;
+use pocketmesh_io::now;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
-use pocketmesh_types::{Credits, PeerId, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY};
+use pocketmesh_types::{Credits, PeerId, Service, Unit, UnitPrice, UnixTime, rental::DAY};
 
 const GIB: f64 = (1 << 30) as f64;
 
@@ -40,7 +41,12 @@ pub struct Facts<'a> {
 }
 
 /// `receipts` were read before the accounts are, so they are never more.
-pub fn earnings(facts: Facts<'_>, mut receipts: Receipts, first_day: u64) -> Earnings {
+pub fn earnings(
+    facts: Facts<'_>,
+    offerings: &[Offering],
+    mut receipts: Receipts,
+    first_day: u64,
+) -> Earnings {
     let settlement = facts.peer.settlement();
     let accounts = settlement.accounts();
     let peers = || accounts.books().peers();
@@ -72,7 +78,7 @@ pub fn earnings(facts: Facts<'_>, mut receipts: Receipts, first_day: u64) -> Ear
         covered: sum(peers().map(|peer| settlement.covered(peer))),
         donated: Credits(credit.0 - usable(facts, |peer| sells_any(facts, &receipts, peer)).0),
         precedence: precedence(facts),
-        buys: buys(facts, &receipts),
+        buys: buys(facts, offerings, &receipts),
         gifts: support::gifts(accounts),
         lent: Vec::from_iter(facts.hours.lent.iter().map(|(&peer, time)| LentTime {
             peer,
@@ -150,19 +156,15 @@ fn precedence(facts: Facts<'_>) -> Option<Quantity> {
     fuel.is_normal().then(|| computing(facts, fuel))
 }
 
-fn buys(facts: Facts<'_>, receipts: &Receipts) -> Vec<Purchase> {
-    let config = facts.config;
-    let asked = [
-        (
-            None,
-            UnitPrice {
-                nano: config.provide.price.0,
-                per: GIGAFUEL,
-            },
-        ),
-        (Some(Service::Storage), PerGib(config.keep.price).into()),
-        (Some(Service::Exit), config.exit.price.into()),
-    ];
+fn buys(facts: Facts<'_>, offerings: &[Offering], receipts: &Receipts) -> Vec<Purchase> {
+    let per_fuel = UnitPrice {
+        nano: facts.config.provide.price.0,
+        per: GIGAFUEL,
+    };
+    let of_services = offerings
+        .iter()
+        .filter_map(|offering| Some((Some(offering.service), offering.price?)));
+    let asked = [(None, per_fuel)].into_iter().chain(of_services);
     let purchase = |(service, asked)| {
         let last = receipts.prices.get(&service).filter(|it| it.nano > 0);
         let UnitPrice { nano, per } = *last.unwrap_or(&asked);
@@ -178,7 +180,7 @@ fn buys(facts: Facts<'_>, receipts: &Receipts) -> Vec<Purchase> {
             is_from_receipt: last.is_some(),
         })
     };
-    asked.into_iter().filter_map(purchase).collect()
+    asked.filter_map(purchase).collect()
 }
 
 /// What stops all work, or else has cost the most offers. It never suggests an exit or an edge:
@@ -213,12 +215,7 @@ pub fn engagements(facts: Facts<'_>) -> Vec<Engagement> {
             taken.terms().job_id().short(),
             taken.terms().job().name
         ),
-        since: facts
-            .observer
-            .taken
-            .get(lease)
-            .copied()
-            .unwrap_or_else(wall),
+        since: facts.observer.taken.get(lease).copied().unwrap_or_else(now),
     });
     leases.collect()
 }

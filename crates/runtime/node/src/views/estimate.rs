@@ -1,7 +1,7 @@
 //! The forecast for a job's owner. specs/protocol/jobs.md §12.
 
-use crate::clock::wall;
 use pocketmesh_api::{Estimate, builtin::Runtime};
+use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer,
     compute::jobs::{estimate::Figures, lease::Relation, view::JobView},
@@ -26,7 +26,7 @@ pub fn native_ms(view: JobView<'_>) -> Option<u64> {
 /// How long a job takes. `None` while that is unknown, and when the job has ended. `cores` are
 /// those that the owner allows for own jobs.
 pub fn estimate(peer: &Peer, view: JobView<'_>, cores: u16) -> Option<Estimate> {
-    let is_young = wall() < view.submitted_at() + AGE_MIN;
+    let is_young = now() < view.submitted_at() + AGE_MIN;
     // The first auction decides who works for the job.
     let is_first_auction = view.is_offered() && view.auctioned().is_empty();
     // Native tasks that have outlasted a restart would pass for very short ones.
@@ -38,7 +38,7 @@ pub fn estimate(peer: &Peer, view: JobView<'_>, cores: u16) -> Option<Estimate> 
     let runs = view.own_runs();
     let task = runs.usual().map_or(figures.each, |it| it.as_secs_f64());
     // For short tasks, most of the time goes into fetching and compiling the program.
-    let age_ms = wall().0.saturating_sub(view.submitted_at().0);
+    let age_ms = now().0.saturating_sub(view.submitted_at().0);
     let has_strangers = figures.strangers > 0.0;
     let has_trusted = slots_of(view, &[Relation::Lender, Relation::Trusted]) > 0.0;
     let (shared, checked_runs) = if has_strangers {

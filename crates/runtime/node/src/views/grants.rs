@@ -1,43 +1,15 @@
 //! The grants of computing, of the fleet and of the mesh. Each service lists its own.
 
-pub mod may;
 pub mod table;
 
-use crate::home::Config;
 use pocketmesh_api::{
     Fleet, Grant, NativeStatus, TrustStatus,
     mesh::{Mesh, MeshRole},
 };
+use pocketmesh_home::Config;
+use pocketmesh_host::{audience, may};
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::text::{count, quoted};
-
-/// Whom the device serves without a grant by name.
-pub fn audience(peer: &Peer, config: &Config) -> String {
-    if config.provide.private {
-        "your fleet".into()
-    } else {
-        admitted(peer, config)
-    }
-}
-
-/// The audience of a device that is not private.
-///
-/// An entry of the allow list is no grant of its own: removing the last one admits everybody.
-pub fn admitted(peer: &Peer, config: &Config) -> String {
-    let allowed = Vec::from_iter(config.allow.requesters.iter().map(|it| it.short()));
-    let who = if !allowed.is_empty() {
-        format!("your fleet and the allow list ({})", allowed.join(", "))
-    } else if peer.membership().is_some() {
-        "all members".into()
-    } else {
-        "any peer".into()
-    };
-    if config.deny.requesters.is_empty() {
-        who
-    } else {
-        format!("{who} (unless denied)")
-    }
-}
 
 /// The grants in the sections `[provide]` and `[support]`.
 pub fn of_settings(peer: &Peer, config: &Config) -> Vec<Grant> {

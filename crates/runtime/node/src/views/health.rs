@@ -1,7 +1,8 @@
 //! What keeps the members of a closed mesh apart. specs/protocol/membership.md §6.
 
-use crate::{compute::names::device_name, home::Config};
+use crate::compute::names::device_name;
 use pocketmesh_api::{Finding, reason::mesh};
+use pocketmesh_home::Config;
 use pocketmesh_network::{AddressBook, Handle, Listing, direct_ip};
 use pocketmesh_protocol::{
     Peer,

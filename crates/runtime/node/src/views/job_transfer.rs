@@ -1,11 +1,12 @@
 //! Which data of a job is on its way, and how long that will take.
 
-use crate::{blobs::flows::JobFlows, clock::wall, transfer};
+use crate::blobs::flows::JobFlows;
 use pocketmesh_api::{
     job::{JobData, JobTransfer},
     transfer::Wait,
 };
-use pocketmesh_io::Activity;
+use pocketmesh_host::transfer;
+use pocketmesh_io::{Activity, now};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Input, Uploading, compute::jobs::view::JobView};
 use std::time::Duration;
@@ -20,7 +21,7 @@ const MEASURED_BYTES: u64 = 1 << 20;
 
 /// The transfer of a job that has the most time left.
 pub fn current(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<JobTransfer> {
-    if !job.is_running() || wall() < job.submitted_at() + AGE_MIN {
+    if !job.is_running() || now() < job.submitted_at() + AGE_MIN {
         return None;
     }
     let outputs = if job.awaits_data() {

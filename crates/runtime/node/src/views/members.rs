@@ -1,11 +1,14 @@
 //! The members of the mesh, as its owner is shown them. specs/protocol/membership.md §6.
 
 use super::{grants, health};
-use crate::{clock::wall, grants::removals::Offer, home::Config};
+use crate::grants::removals::Offer;
 use pocketmesh_api::Finding;
 use pocketmesh_api::mesh::{
     Gives, Invited, MemberNames, Mesh, MeshMember, MeshRole, NamedDevice, RemovedDevice,
 };
+use pocketmesh_home::Config;
+use pocketmesh_host::Offering;
+use pocketmesh_io::now;
 use pocketmesh_network::{Handle, Lookup, PeerInfo};
 use pocketmesh_protocol::{
     Peer,
@@ -33,18 +36,13 @@ pub struct Guest {
 }
 
 /// What this device says about itself.
-pub fn card(peer: &Peer, config: &Config, network: &Handle, has_exit: bool) -> Card {
-    let services = [
-        (Service::Relay, network.reachability().is_relay),
-        (
-            Service::Storage,
-            config.keep.space.is_some() && !config.keep.leaving,
-        ),
-        (Service::Edge, config.edge.listen.is_some()),
-        (Service::Exit, has_exit),
-    ];
-    let given = services.into_iter().filter(|(_, is_given)| *is_given);
-    let names = given.map(|(service, _)| service.name());
+pub fn card(peer: &Peer, config: &Config, network: &Handle, offerings: &[Offering]) -> Card {
+    let relay = network.reachability().is_relay.then_some(Service::Relay);
+    let open = offerings.iter().filter(|offering| offering.is_open);
+    let given = relay
+        .into_iter()
+        .chain(open.map(|offering| offering.service));
+    let names = given.map(Service::name);
     let gifts = peer.settlement().is_giving().then_some(FOR_FREE);
     Card {
         version: env!("CARGO_PKG_VERSION").into(),
@@ -68,7 +66,7 @@ pub fn lookup(peer: &Peer, config: &Config) -> Option<Lookup> {
         signer == Some(peer.me()) || (signer == Some(roll.mesh()) && membership.is_founder())
     };
     let vacancies = roll.vacancies();
-    let open = vacancies.filter(|it| is_own(it.ticket) && it.expires >= wall());
+    let open = vacancies.filter(|it| is_own(it.ticket) && it.expires >= now());
     Some(Lookup {
         mesh: roll.mesh(),
         nodes: config.lookup_nodes.clone(),
@@ -165,7 +163,7 @@ fn invited(membership: &Membership) -> Vec<Invited> {
     let open = membership
         .roll()
         .vacancies()
-        .filter(|it| it.expires >= wall());
+        .filter(|it| it.expires >= now());
     let mut invited = Vec::from_iter(open.map(|vacancy| Invited {
         owner: owners.label(&vacancy.owner).into(),
         devices: vacancy.devices,
@@ -239,7 +237,7 @@ fn of_open(peer: &Peer, neighbours: Vec<PeerInfo>) -> Vec<MeshMember> {
         clock_ahead_ms: None,
         version: version.map(Into::into),
         gives: None,
-        last_seen: Some(wall()),
+        last_seen: Some(now()),
     };
     let others = neighbours
         .iter()

@@ -2,8 +2,8 @@
 
 use super::detail::JobFacts;
 use crate::compute::names::device_name;
-use crate::home::Size;
 use pocketmesh_api::{Finding, trust::Lender};
+use pocketmesh_home::Size;
 use pocketmesh_protocol::{
     Peer,
     compute::jobs::{devices::Obstacle, lease::Relation, view::JobView},

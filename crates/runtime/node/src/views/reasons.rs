@@ -7,9 +7,10 @@ pub(crate) mod debt;
 pub(crate) mod requester;
 pub mod worker;
 
-use crate::{compute::job_notes::of_end, home::Size};
+use crate::compute::job_notes::of_end;
 use pocketmesh_api::{Finding, reason::job};
 use pocketmesh_blobs::store::Usage;
+use pocketmesh_home::Size;
 use pocketmesh_protocol::compute::jobs::estimate::Bottleneck;
 use pocketmesh_protocol::compute::status::{Refused, WaitReason};
 use pocketmesh_types::text::{count, span};
@@ -34,15 +35,6 @@ pub enum Fate {
     NoProgram,
     /// The worker won, and gave up because it was not paid.
     Unpaid,
-}
-
-/// A finding on one line: its sentence, and the next step if there is anything to do.
-pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
-    if remedy == NOTHING {
-        text.clone()
-    } else {
-        format!("{text}: {remedy}")
-    }
 }
 
 /// What a job waits for.

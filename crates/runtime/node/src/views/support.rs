@@ -1,11 +1,11 @@
 //! Describes the supported projects, and the gifts in both directions.
 //! specs/protocol/support.md §4.
 
-use crate::home::Home;
 use pocketmesh_api::{
     Finding, reason,
     support::{Gift, Gifts, Project, Support},
 };
+use pocketmesh_home::Home;
 use pocketmesh_ledger::{Accounts, record::Debtor};
 use pocketmesh_types::PeerId;
 

@@ -2,12 +2,13 @@
 
 use super::wallet::levels_of;
 use crate::compute::{belongings::Belongings, names::name_of};
-use crate::grants::{GrantFiles, WrongResult};
+use crate::grants::GrantFiles;
 use pocketmesh_api::{
     Finding, TrustStatus, Unchecked, reason,
     status::ServiceProblem,
     trust::{Borrower, Lender, LoanTerms, TrustedDevice},
 };
+use pocketmesh_home::grants::WrongResult;
 use pocketmesh_native::loans::Loan;
 use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::{PeerId, text::count};

@@ -11,7 +11,7 @@ pub mod seats;
 pub mod story;
 mod timeline;
 
-use crate::clock::wall;
+use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer, RunId,
     compute::{Effect, Event},
@@ -34,9 +34,9 @@ pub struct Observer {
 impl Observer {
     /// `peer` has reported an event.
     pub fn on_event(&mut self, peer: &Peer, event: &Event) {
-        self.auctions.on_event(wall(), peer.me(), event);
+        self.auctions.on_event(now(), peer.me(), event);
         if let Event::LeaseTaken { .. } = event {
-            let since = |lease| self.taken.get(lease).copied().unwrap_or_else(wall);
+            let since = |lease| self.taken.get(lease).copied().unwrap_or_else(now);
             self.taken = peer
                 .taken_leases()
                 .map(|(lease, _)| (*lease, since(lease)))

@@ -8,10 +8,10 @@ use pocketmesh_api::{
     Chunk, Chunks, Client, Input, JobSummary, Limits, ResultScope, SubmitJob, Update,
 };
 use pocketmesh_api::{blob::PUT_BLOB, status::GET_STATUS, submit::SUBMIT_JOB};
+use pocketmesh_home::{Home, InitOptions};
+use pocketmesh_host::Service;
 use pocketmesh_node::{
-    Home, Options, Ready, RunError, WrapExecutor,
-    home::InitOptions,
-    lock_folder, run,
+    Custody, Options, Ready, Relay, RunError, WrapExecutor, lock_folder, run,
     sabotage::{Sabotage, Saboteur},
 };
 use pocketmesh_types::{BlobId, PeerId, Policy};
@@ -119,6 +119,7 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
             Saboteur::new(Sabotage::Wrong, me).wrap(executor, loader)
         });
         let options = Options {
+            services: vec![Relay::declaration(), Custody::declaration()],
             chain: None,
             home: home.clone(),
             lock: lock_folder(home.dir()).await.expect("a free folder"),

@@ -1,16 +1,17 @@
 //! What a job that runs again has in place of the old one's program, script and files.
 
 use crate::cli::Rerun;
-use crate::commands::run::{follow::snapshot, native, paths::Paths};
-use crate::job::input_files::{HiddenNames, InputFile, InputFiles};
-use crate::job::inputs::{InputArgs, Inputs};
-use crate::job::origins;
-use crate::job::program::Program;
-use crate::job::script::{Packages, Script};
-use crate::outcome::Error;
-use crate::ui::activity::Activity;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};
 use pocketmesh_api::{Builtin, Client, Origin, RerunJob, builtin::Runtime};
+use pocketmesh_cli::{outcome::Error, ui::activity::Activity};
+use pocketmesh_jobs::{
+    input_files::{HiddenNames, InputFile, InputFiles},
+    inputs::{InputArgs, Inputs},
+    origins,
+    program::Program,
+    run::{follow::snapshot, native, paths::Paths},
+    script::{Packages, Script},
+};
 use pocketmesh_types::placeholder::{self, Row};
 use std::path::{Path, PathBuf};
 

@@ -1,22 +1,26 @@
 //! Both ends of `job submit --detach` for a file with steps: the command that hands them over, and
 //! the one that a daemon starts for them. specs/protocol/custody.md §4.
 
-use crate::cli::{Layout, Submitting};
-use crate::commands::run;
-use crate::context::{Context, Custodian};
-use crate::format::quantity;
-use crate::job::custody::{self, Ticket};
-use crate::job::inputs::InputArgs;
-use crate::job::job_files::Step;
-use crate::job::result_folder::REPORT;
-use crate::job::result_folder::misses::copy;
-use crate::job::sources::Source;
-use crate::job::staged::SCHEME;
-use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, ui::activity::Activity};
 use futures::{StreamExt, stream};
 use pocketmesh_api::custody::{Privacy, SUBMIT_STEPS, Steps, SubmitSteps};
 use pocketmesh_api::{InputFile, blob::PUT_BLOB};
+use pocketmesh_cli::{
+    context::{Context, Custodian},
+    format::quantity,
+    outcome::{Error, Exit, Outcome},
+    output,
+    ui::activity::Activity,
+};
+use pocketmesh_jobs::{
+    args::{Layout, Submitting},
+    custody::{self, Ticket},
+    inputs::InputArgs,
+    job_files::Step,
+    result_folder::{REPORT, misses::copy},
+    run,
+    sources::Source,
+    staged::SCHEME,
+};
 use pocketmesh_text::Limit;
 use pocketmesh_types::{JobId, PeerId, limits::SHARED_FILE_BYTES_MAX, text::quoted, tree};
 use serde_json::json;

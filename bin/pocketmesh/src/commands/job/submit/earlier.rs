@@ -1,12 +1,13 @@
 //! How far the results of a job file's earlier steps can be trusted, by the reports in their
 //! folders. specs/protocol/cross-checks.md §4.
 
-use crate::commands::storage::jobs as stored;
-use crate::context::Context;
-use crate::format::terminal::one_line;
-use crate::job::result_folder::REPORT;
-use crate::outcome::{Error, Exit};
 use pocketmesh_api::{Chance, CheckedBy, JobState, RefutedClaim, Report, Step};
+use pocketmesh_cli::{
+    context::Context,
+    format::terminal::one_line,
+    outcome::{Error, Exit},
+};
+use pocketmesh_jobs::{result_folder::REPORT, staged};
 use pocketmesh_types::{BlobId, PeerId};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -138,7 +139,7 @@ fn risk_of(report: &Report) -> Option<f64> {
 /// `None` if the folder, which may be a stored one, has no report.
 async fn read_report(context: &Context, folder: &Path) -> Result<Option<Report>, Error> {
     let mut paths = [folder.join(REPORT)];
-    let _stages = match stored::fetch_inputs(context, &mut paths).await {
+    let _stages = match staged::fetch_inputs(context, &mut paths).await {
         Err(error) if error.exit == Exit::Usage => return Ok(None),
         fetched => fetched?,
     };

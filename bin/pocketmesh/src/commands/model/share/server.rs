@@ -1,13 +1,16 @@
 //! The terms on which `model share` shares the model of a server. specs/protocol/sharing.md §6.
 
 use crate::cli::ShareModel;
-use crate::commands::run::row;
-use crate::context::Context;
-use crate::format::{quantity, terminal::one_line};
-use crate::outcome::Error;
-use crate::ui::activity::Activity;
-use crate::{output, system::whole_file};
 use pocketmesh_api::{Model, ModelKind};
+use pocketmesh_cli::{
+    context::Context,
+    format::{quantity, terminal::one_line},
+    outcome::Error,
+    output,
+    system::whole_file,
+    ui::activity::Activity,
+};
+use pocketmesh_jobs::run::row;
 use pocketmesh_sharing::{Sample, Server, Software};
 use pocketmesh_text::Limit;
 use pocketmesh_types::Hash;

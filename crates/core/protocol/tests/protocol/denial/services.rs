@@ -2,6 +2,7 @@
 
 use super::denying;
 use crate::execution::config;
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Effect, Input, Peer,
     admission::Admission,
@@ -122,14 +123,14 @@ fn repair(keepers: &[PeerId]) -> (BTreeSet<PeerId>, Vec<Place>) {
     while let Some(input) = inputs.pop_front() {
         for effect in tell(&mut peer, input) {
             match effect {
-                Effect::Storage(storage::Effect::Visit(_, visit)) => {
+                Effect::Service(ServiceEffect::Storage(storage::Effect::Visit(_, visit))) => {
                     visited.insert(visit.keeper);
                     inputs.push_back(storage::Input::Visited(LOCKER, visit, Ok(report)));
                 }
-                Effect::Storage(storage::Effect::RequestQuotes(_)) => {
+                Effect::Service(ServiceEffect::Storage(storage::Effect::RequestQuotes(_))) => {
                     inputs.push_back(storage::Input::Quotes(LOCKER, candidates.into()));
                 }
-                Effect::Storage(storage::Effect::Enrol(_, _, mut sets)) => {
+                Effect::Service(ServiceEffect::Storage(storage::Effect::Enrol(_, _, mut sets))) => {
                     places = sets.remove(0).places;
                 }
                 _ => {}
@@ -206,7 +207,7 @@ fn a_denied_edge_leaves_the_roster_and_another_is_hired() {
     let offers = vec![(DENIED, offer.clone()), (SPARE, offer)];
     effects.extend(tell(&mut peer, sites::Input::Quotes(name, offers)));
     let of_sites = effects.into_iter().filter_map(|effect| match effect {
-        Effect::Sites(effect) => Some(effect),
+        Effect::Service(ServiceEffect::Sites(effect)) => Some(effect),
         _ => None,
     });
     let expected = [

@@ -7,6 +7,7 @@
 use super::{
     Crash, Node, World, id_of, large_files, model, model::Behaviour, sealing::open, seconds,
 };
+use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     self as protocol, Check, Config, Effect, Event, FanIn, FinalTask, Gathered, Groups, Input,
     Inputs, Item, Run,
@@ -130,7 +131,9 @@ impl Model for World {
                 node.sources.extend(co_fetchers);
                 return Some(effect);
             }
-            Effect::Relay(relay::Effect::Extend { bytes, .. }) => node.extended += bytes,
+            Effect::Service(ServiceEffect::Relay(relay::Effect::Extend { bytes, .. })) => {
+                node.extended += bytes
+            }
             Effect::Reply { reply, .. } => node.replies.push(reply),
             Effect::Notify(Event::Compute(event)) => node.events.push((now, event)),
             effect => return Some(effect),

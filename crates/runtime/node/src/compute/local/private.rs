@@ -2,11 +2,9 @@
 //! specs/protocol/studies.md §4.
 
 use super::{LocalError, LocalFile, LocalTask, Module, compile::compile, plan, prepare, warm_up};
-use crate::{
-    compute::sandbox::{self, ExecutorOptions},
-    home::{self, Home},
-};
+use crate::compute::sandbox::{self, ExecutorOptions};
 use pocketmesh_api::{Builtin, builtin::Runtime, model::MODEL_PATH};
+use pocketmesh_home::{self as home, Home};
 use pocketmesh_sandbox::{Executor, Priority, Submission, Task};
 use pocketmesh_study::{
     program::{Fault, Files, Runner, Sandbox, SandboxError},

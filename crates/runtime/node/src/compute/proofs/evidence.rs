@@ -1,8 +1,9 @@
 //! Builds fraud proofs, checks that their parts fit together, and replays their tasks.
 
 use super::replay;
-use crate::{blobs::trees, home::Sandbox};
+use crate::blobs::trees;
 use pocketmesh_blobs::Store;
+use pocketmesh_home::Sandbox;
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, JobId, JobSpec, Outcome, PeerId, TaskIndex, TaskInput, Tree, limits,
 };

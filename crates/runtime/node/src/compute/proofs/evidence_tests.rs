@@ -7,7 +7,7 @@ use crate::compute::{
     local::{self, Blobs},
     runner::task_of,
 };
-use crate::home::{SandboxBackend, SandboxExecutor};
+use pocketmesh_home::{SandboxBackend, SandboxExecutor};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{
     Exit, Fuel, LeaseId, Output, Policy, Price, ProfileId, UnixTime, job::TaskLimits,

@@ -2,7 +2,6 @@
 //! specs/protocol/jobs.md §10.
 
 use crate::{
-    answers::on_disk,
     compute::results::{ResultFilter, has_outputs, inherited::Inherited, pin_outputs},
     control::{
         ControlServer,
@@ -11,6 +10,7 @@ use crate::{
     },
 };
 use pocketmesh_api::{Answer, Code, Failure, JobState, Submitted};
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_protocol::{FinalTask, compute::Command};
 use pocketmesh_types::{JobId, JobSpec};
 use std::{io, iter::Peekable};

@@ -10,9 +10,9 @@ use super::{
 use crate::{
     compute::results::Results,
     credit::{ReadError, owner, scan},
-    home::Home,
     statements::open_unchecked,
 };
+use pocketmesh_home::Home;
 use pocketmesh_ledger::{
     accounts::Opening,
     record::{self, Content},

@@ -3,12 +3,10 @@
 //! Each is written before its old file goes, so a crash loses none. A copied or damaged one gave
 //! nothing before, and is not moved.
 
-use crate::grants::{Grant, Kind, Row, Table, WrongResult};
+use pocketmesh_home::grants::{Grant, Kind, Row, Table, WrongResult};
 use pocketmesh_io::consent;
 use pocketmesh_native::loans::Loan;
-use pocketmesh_sharing::{Audience, Shares};
-use pocketmesh_types::PeerId;
-use std::{fs, io, mem, path::Path};
+use std::{fs, io, path::Path};
 
 /// `dir` is the data folder.
 pub fn move_consents(dir: &Path) -> io::Result<()> {
@@ -22,9 +20,7 @@ pub fn move_consents(dir: &Path) -> io::Result<()> {
     move_folder(&table, &dir.join("native/lent"), Kind::Lend, |text| {
         let loan: Loan = serde_json::from_str(&text).ok()?;
         Some(Row::new(&loan.name, &loan))
-    })?;
-    move_friends_of_exit(&table, &dir.join("exit"))?;
-    move_audiences(&table, &Shares::new(&dir.join("sharing")))
+    })
 }
 
 /// Each file had the id of its device as its name.
@@ -57,27 +53,4 @@ fn move_folder(
 
 fn wrong_result_in(file: &Path) -> Option<WrongResult> {
     serde_json::from_slice(&fs::read(file).ok()?).ok()
-}
-
-fn move_friends_of_exit(table: &Table, folder: &Path) -> io::Result<()> {
-    let mut consent = pocketmesh_exit::Consent::read(folder);
-    let friends = mem::take(&mut consent.friends);
-    if friends.is_empty() {
-        return Ok(());
-    }
-    let named = friends.into_iter().map(|it: PeerId| (it, it.short()));
-    table.set_devices((Kind::Exit, ""), &named.collect())?;
-    consent.write(folder)
-}
-
-fn move_audiences(table: &Table, shares: &Shares) -> io::Result<()> {
-    for (name, mut share) in shares.read() {
-        if let Audience::Named(devices) = &mut share.audience
-            && !devices.is_empty()
-        {
-            table.set_devices((Kind::Model, &name), &mem::take(devices))?;
-            shares.write(&name, &share)?;
-        }
-    }
-    Ok(())
 }

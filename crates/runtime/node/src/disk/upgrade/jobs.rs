@@ -2,9 +2,9 @@
 
 use crate::{
     credit::ReadError,
-    home::{Home, journal_context},
     journal::{Entry, replay},
 };
+use pocketmesh_home::{Home, journal_context};
 use pocketmesh_protocol::compute::Record;
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;

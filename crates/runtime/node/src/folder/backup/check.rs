@@ -3,10 +3,10 @@
 use super::{BackupError, at};
 use crate::{
     compute::results::{ResultFilter, Results, stream_blobs},
-    home::{Home, layout},
     journal::{Entry, replay},
 };
 use pocketmesh_blobs::store::Inspection;
+use pocketmesh_home::{Home, layout};
 use pocketmesh_protocol::{FinalTask, compute::Record};
 use pocketmesh_store::journal;
 use pocketmesh_types::{BlobId, Hash, JobId, Output, TaskIndex, tree::Tree};

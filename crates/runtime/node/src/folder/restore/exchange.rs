@@ -9,10 +9,8 @@
 //! | `restoring/entering` | what the folder lacks moves out of the copy |
 //! | gone | `restoring` becomes `before-restore-NUMBER` |
 
-use crate::{
-    folder::{entries, entry_of, has_entries_inside},
-    home::layout::{self, Entry, Restore},
-};
+use crate::folder::{entry_of, has_entries_inside};
+use pocketmesh_home::layout::{self, Entry, Restore};
 use pocketmesh_io::atomic_file::{create_folder, sync_folder};
 use std::{
     fs, io,
@@ -94,7 +92,7 @@ impl Exchange<'_> {
     /// The paths that make way for the backup's `copy`. The version leaves first and returns last,
     /// so that an older release does not open the folder in between either.
     pub fn outgoing(self, copy: &Path) -> Vec<PathBuf> {
-        let mut paths: Vec<_> = entries()
+        let mut paths: Vec<_> = layout::all()
             .iter()
             .flat_map(|entry| self.outgoing_of(entry, copy))
             .collect();
@@ -159,7 +157,7 @@ fn move_durably(from: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::home::{Home, OpenError};
+    use pocketmesh_home::{Home, OpenError};
 
     /// A file's name, and its text in the folder, in the backup, afterwards, and set aside.
     const FILES: [[&str; 5]; 14] = [

@@ -1,9 +1,7 @@
 //! Carries over the records that must not go back in time with the rest of the journal.
 
-use crate::{
-    home::layout,
-    journal::{Entry, replay},
-};
+use crate::journal::{Entry, replay};
+use pocketmesh_home::layout;
 use pocketmesh_protocol::{
     Record, fleet, membership,
     services::{

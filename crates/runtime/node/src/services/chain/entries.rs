@@ -1,6 +1,6 @@
 //! What settlement on a chain keeps in the data folder.
 
-use crate::home::layout::{Backup, CHAIN_SETTINGS, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_home::layout::{Backup, CHAIN_SETTINGS, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_text::Limit;
 use serde::de::IgnoredAny;
 use std::{io, path::Path};

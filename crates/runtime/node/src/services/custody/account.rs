@@ -3,8 +3,9 @@
 //! The protocol keeps each job within its budget. An account keeps the sum of these budgets within
 //! the owner's terms. It does no IO.
 
-use crate::{credit::sum, home::Size};
+use crate::credit::sum;
 use pocketmesh_api::{Input, Spending, SubmitJob, custody::Terms};
+use pocketmesh_home::Size;
 use pocketmesh_types::{Credits, JobId, UnixTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -3,10 +3,10 @@
 //! The store is the owner's too, so to know a hash must not be enough. This is kept in memory: after
 //! a restart, a command uploads its input again, or lists its result again.
 
-use crate::home::Size;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Builtin, Chunks, Refusal};
+use pocketmesh_home::Size;
 use pocketmesh_types::{BlobId, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet},

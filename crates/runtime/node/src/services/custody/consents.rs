@@ -1,7 +1,8 @@
 //! Whose jobs the owner has agreed to take from outside the fleet. specs/protocol/custody.md §2.
 
-use crate::{grants::Kind, services::Rules, views::grants::may};
 use pocketmesh_api::{Grant, custody::Terms};
+use pocketmesh_home::grants::Kind;
+use pocketmesh_host::{Rules, may};
 use pocketmesh_types::PeerId;
 use std::collections::{BTreeMap, BTreeSet};
 

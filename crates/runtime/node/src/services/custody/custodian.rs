@@ -9,9 +9,9 @@ use super::{
     entries,
     steps::{self, Running},
 };
-use crate::{answers::on_disk, services::Context};
 use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Code, Failure, JobSummary, Local, StopJob, custody::End, job};
+use pocketmesh_host::{Context, answers::on_disk};
 use pocketmesh_io::{
     OnDamage, StateFile,
     atomic_file::{self, Access},

@@ -1,7 +1,7 @@
 //! What the custody of jobs keeps in the data folder.
 
 use super::{custodian::Accounts, steps::Records};
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_types::{Hash, JobId};
 use std::collections::BTreeMap;
 

@@ -8,7 +8,6 @@ use super::{
     custodian::{Custodian, Statement, load},
     steps,
 };
-use crate::{clock::wall, services::View};
 use futures::{StreamExt, TryStreamExt};
 use pocketmesh_api::{
     Answer, Api, Blob, Chunks, Code, Failure, JobPrograms, JobSummary, ResultScope, ResumeJob,
@@ -20,7 +19,8 @@ use pocketmesh_api::{
     server::{Tunnel, serve_tunnel},
     status, story, submit, task, why,
 };
-use pocketmesh_io::spawn;
+use pocketmesh_host::View;
+use pocketmesh_io::{now, spawn};
 use pocketmesh_types::{BlobId, JobId, PeerId};
 use std::sync::Arc;
 
@@ -150,7 +150,7 @@ impl Caller {
         let Some(allowance @ Allowance { terms, .. }) = self.allowance else {
             return Ok(None);
         };
-        if wall() >= terms.until {
+        if now() >= terms.until {
             return Err(Refusal::Expired.into());
         }
         let budget = self.statement(allowance).await?.account.left(&terms);
@@ -162,7 +162,7 @@ impl Caller {
         let Some(Allowance { account, terms }) = self.allowance else {
             return daemon.call(blob::PUT_BLOB, chunks).await;
         };
-        if wall() >= terms.until {
+        if now() >= terms.until {
             return Err(Refusal::Expired.into());
         }
         let chunks = blobs.limit(account, terms.disk, chunks);
@@ -262,7 +262,7 @@ impl Caller {
         let mut charge = None;
         if let Some(allowance @ Allowance { terms, .. }) = allowance {
             let Statement { account, bytes, .. } = self.custodian.statement(allowance).await?;
-            let budget = account.fit(&mut request.job, &terms, bytes, wall())?;
+            let budget = account.fit(&mut request.job, &terms, bytes, now())?;
             charge = Some((allowance.account, budget));
         }
         let accounts = self.custodian.accounts();
@@ -291,7 +291,7 @@ impl Caller {
             let Statement { account, bytes, .. } = self.custodian.statement(allowance).await?;
             let lens = request.files.iter().map(|file| file.len);
             let bytes = lens.fold(bytes, u64::saturating_add);
-            account.check(&allowance.terms, bytes, wall())?;
+            account.check(&allowance.terms, bytes, now())?;
         }
         steps::take(&self.custodian, self.peer, allowance, request).await?;
         Ok(id)

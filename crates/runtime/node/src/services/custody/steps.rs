@@ -10,15 +10,16 @@ use super::{
     custodian::{Custodian, load},
     entries,
 };
-use crate::{answers::on_disk, clock::wall, compute::sandbox::this_binary};
+use crate::compute::sandbox::this_binary;
 use pocketmesh_api::{
     Answer, Code, Failure, InputFile, Refusal,
     custody::{End, Privacy, STEPS_MAX, Steps, SubmitSteps},
 };
+use pocketmesh_host::answers::on_disk;
 use pocketmesh_io::{
     OnDamage, StateFile,
     atomic_file::{self, Access, PendingFile},
-    spawn, spawn_blocking,
+    now, spawn, spawn_blocking,
 };
 use pocketmesh_types::{JobId, Output, PeerId, tree};
 use serde::{Deserialize, Serialize};
@@ -93,7 +94,7 @@ pub async fn take(
     let file = records(custodian);
     let mut all = load(file.clone()).await?;
     check(&request)?;
-    all.retain(|_, old| old.is_open() || wall() < old.steps.created + KEPT_FOR);
+    all.retain(|_, old| old.is_open() || now() < old.steps.created + KEPT_FOR);
     let account = allowance.map(|allowance| allowance.account);
     let is_alike = |old: &&Record| old.account.unwrap_or(old.peer) == account.unwrap_or(peer);
     let alike = Vec::from_iter(all.values().filter(is_alike));
@@ -109,7 +110,7 @@ pub async fn take(
         steps: Steps {
             id,
             file: request.file,
-            created: wall(),
+            created: now(),
             jobs: vec![None; request.count],
             end: None,
         },

@@ -1,6 +1,6 @@
 //! What the relay keeps in the data folder.
 
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 
 pub const ALL: &[Entry] = &[COUNTS];
 

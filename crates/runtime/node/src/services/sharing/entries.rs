@@ -1,7 +1,7 @@
 //! What shared models keep in the data folder.
 
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_api::reason::sharing as reason;
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_sharing::{Choices, Shares};
 
 pub const ALL: &[Entry] = &[FOLDER];

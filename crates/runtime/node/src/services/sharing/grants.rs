@@ -1,8 +1,8 @@
 //! Who may use the owner's models, and who may read the owner's prompts.
 
 use super::Sides;
-use crate::views::grants::may;
 use pocketmesh_api::{Answer, Grant};
+use pocketmesh_host::may;
 use pocketmesh_types::text::quoted;
 use std::sync::Arc;
 

@@ -1,13 +1,14 @@
 //! The owner's requests about shared models.
 
 use super::Sides;
-use crate::{answers::on_disk, compute::proofs::TaskReceipt};
+use crate::compute::proofs::TaskReceipt;
 use futures::{StreamExt, stream};
 use pocketmesh_api::sharing::{
     ASK_SHARED, AnswerOf, AskShared, AskUpdate, CHOOSE_SHARED, ChooseShared, FORGET_SHARED,
     ForgetShared, GET_ANSWER_RECEIPT, LIST_SHARED, LIST_SHARES, ListShared, OwnShare, SharedModel,
 };
 use pocketmesh_api::{Answer, Api, Chunks, Failure, endpoint::Items};
+use pocketmesh_host::answers::on_disk;
 use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, sides: &Arc<Sides>) {

@@ -1,12 +1,9 @@
 //! What holders and askers need of the daemon.
 
-use crate::{
-    answers::stopping,
-    compute::direct::{Allowance, DirectRunner},
-    services::{Context, View},
-};
+use crate::compute::direct::{Allowance, DirectRunner};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
 use pocketmesh_api::{Answer, JobPrograms, Local, Model, model::LIST_MODELS};
+use pocketmesh_host::{Context, View, answers::stopping};
 use pocketmesh_io::BoxStream;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_protocol::services::deliveries::{Input, Lot};

@@ -1,7 +1,8 @@
 //! The whole consent to share a model: its own file, and its named devices in the table of grants.
 
 use super::entries::FOLDER;
-use crate::grants::{Kind, Rows, Table};
+use pocketmesh_home::grants::{Kind, Rows, Table};
+use pocketmesh_home::services::Change;
 use pocketmesh_sharing::{Audience, Share, Shares};
 use std::{collections::BTreeMap, io, mem, path::Path};
 
@@ -56,4 +57,21 @@ pub(super) fn with_devices(files: &Shares, rows: &Rows) -> BTreeMap<String, Shar
         }
     }
     shares
+}
+
+/// Version 11 has moved the named devices into the table of grants.
+pub(super) fn upgrade(dir: &Path, change: Change<'_>) -> io::Result<()> {
+    if !matches!(change, Change::Upgrade { to: 11 }) {
+        return Ok(());
+    }
+    let shares = Shares::new(&super::entries::FOLDER.path(dir));
+    for (name, mut share) in shares.read() {
+        if let Audience::Named(devices) = &mut share.audience
+            && !devices.is_empty()
+        {
+            Table::of(dir).set_devices((Kind::Model, &name), &std::mem::take(devices))?;
+            shares.write(&name, &share)?;
+        }
+    }
+    Ok(())
 }

@@ -1,8 +1,8 @@
 //! What the owner of an edge has to know about its certificates. specs/protocol/sites.md §7.
 
 use super::settings::Edge;
-use crate::clock::wall;
 use pocketmesh_api::{Finding, reason, site::EdgeCertificate};
+use pocketmesh_io::now;
 use pocketmesh_sites::CertificateState;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -29,7 +29,7 @@ pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
     }
     let (reason, what) = match state
         .expires
-        .map(|at| at.0.saturating_sub(wall().0).div_ceil(DAY_MS))
+        .map(|at| at.0.saturating_sub(now().0).div_ceil(DAY_MS))
     {
         None => (reason::sites::CERTIFICATE_MISSING, "was not issued".into()),
         Some(0) => (

@@ -1,6 +1,6 @@
 //! What sites keep in the data folder.
 
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_sites::check;
 
 pub const ALL: &[Entry] = &[FOLDER, ACME];

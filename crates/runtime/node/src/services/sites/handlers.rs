@@ -1,13 +1,13 @@
 //! The requests that publish, open and watch sites.
 
 use super::{Host, views};
-use crate::{
-    answers::{on_disk, put_into},
-    transfer,
-};
 use pocketmesh_api::{
     Answer, Api, Blob, Chunks, Code, Failure,
     site::{self as api, EdgeStatus, OpenedSite, PublishSite, RestoreSite},
+};
+use pocketmesh_host::{
+    answers::{on_disk, put_into},
+    transfer,
 };
 use pocketmesh_io::Words;
 use pocketmesh_protocol::services::sites::Input;

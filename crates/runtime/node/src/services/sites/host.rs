@@ -1,7 +1,7 @@
 //! What sites need of the daemon: peers, streams, settings, and the event loop.
 
 use super::entries;
-use crate::services::{Context, directory::LOOPBACK_BYTES};
+use pocketmesh_host::{Context, directory::LOOPBACK_BYTES};
 use pocketmesh_io::{BoxStream, source_ip, spawn};
 use pocketmesh_network::{direct_ip, is_public};
 use pocketmesh_protocol::services::sites::{Holding, Input};

@@ -1,5 +1,6 @@
 //! The settings for sites: `[edge]` and `[site]`.
 
+use pocketmesh_home::settings::{self, Table};
 use pocketmesh_protocol::{Peer, services::sites::Terms};
 use pocketmesh_sites::{Certificate, Settings};
 use pocketmesh_types::{
@@ -10,6 +11,11 @@ use pocketmesh_types::{
 };
 use serde::Deserialize;
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
+
+pub const TABLES: &[Table] = &[
+    Table::of::<Edge>("edge", &["rent", "fee"]),
+    Table::of::<Site>("site", &[]),
+];
 
 /// What this device serves in public.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -82,8 +88,10 @@ impl Default for Site {
     }
 }
 
-impl Edge {
-    pub(crate) fn check(&self) -> Result<(), &'static str> {
+impl settings::Settings for Site {}
+
+impl settings::Settings for Edge {
+    fn check(&self) -> Result<(), &'static str> {
         const _: () = assert!(limits::SITES_MAX == 48);
         if self.sites.len() > limits::SITES_MAX {
             return Err("edge.sites: accept at most 48 sites");
@@ -113,7 +121,9 @@ impl Edge {
         }
         Ok(())
     }
+}
 
+impl Edge {
     /// Without a key, the file of the certificate has to hold that too.
     pub fn certificate(&self) -> Option<Certificate> {
         let chain = self.cert.clone()?;

@@ -1,16 +1,14 @@
 //! How the own sites and this edge stand, and why.
 
+use super::settings;
 use super::{Host, certificates, links::Serving};
-use crate::{
-    clock::wall,
-    services::{Health, View},
-    transfer,
-};
 use pocketmesh_api::{
     Answer, Finding, Reason, reason,
     site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
     transfer::Transfer,
 };
+use pocketmesh_host::{Health, View, transfer};
+use pocketmesh_io::now;
 use pocketmesh_network::{Handle, Hindrance};
 use pocketmesh_protocol::services::sites::Publisher;
 use pocketmesh_sites::{Download, Hosted, Own, PortError, Sites};
@@ -180,7 +178,7 @@ fn edge_findings(
     edges: &[SiteEdge],
 ) -> Vec<Finding> {
     let head = &own.head.body;
-    let mut findings = Vec::from_iter(publisher.tabs().struck_off(wall()).map(|edge| {
+    let mut findings = Vec::from_iter(publisher.tabs().struck_off(now()).map(|edge| {
         let text = format!(
             "{} has altered a file, so it was dropped without pay",
             edge.short()
@@ -233,7 +231,7 @@ fn is_cut_off(view: View<'_>, network: &Handle, edges: &[SiteEdge]) -> bool {
 
 /// This device as an edge. `sites` is `None` if the service was never used.
 pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatus {
-    let config = &view.config.edge;
+    let config = view.config.table::<settings::Edge>();
     let row = |site: Hosted| {
         let sale = view.peer.services().sites.sales().get(&site.name);
         HostedSite {

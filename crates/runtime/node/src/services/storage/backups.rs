@@ -11,7 +11,6 @@ use super::{
     safety::{Runs, judge},
     snapshots, unfinished, views,
 };
-use crate::{answers::on_disk, clock::wall, services::Health};
 use alarm::{Alarm, is_risk};
 use parking_lot::Mutex;
 use pocketmesh_api::{
@@ -23,7 +22,8 @@ use pocketmesh_api::{
 };
 use pocketmesh_backup::{Schedule, put::Folders, serve};
 use pocketmesh_device::Reason;
-use pocketmesh_io::{OnDamage, StateFile};
+use pocketmesh_host::{Health, answers::on_disk};
+use pocketmesh_io::{OnDamage, StateFile, now};
 use record::Record;
 use schedule::Schedules;
 use std::{
@@ -111,7 +111,7 @@ impl Backups {
         let Schedules { valid, void } = self.schedules().await;
         for schedule in &valid {
             let record = self.record(schedule);
-            let overdue = record.overdue(schedule, wall(), self.pause().await);
+            let overdue = record.overdue(schedule, now(), self.pause().await);
             runs.failures.extend(overdue);
             runs.warnings.extend(record.trouble());
             runs.is_running |= record.is_running();
@@ -150,7 +150,7 @@ impl Backups {
 
     async fn keep_stored(self: Arc<Self>, schedule: Schedule) {
         loop {
-            if self.record(&schedule).is_due(&schedule, wall()) && self.pause().await.is_none() {
+            if self.record(&schedule).is_due(&schedule, now()) && self.pause().await.is_none() {
                 self.run(&schedule).await;
             }
             sleep(tick(&schedule)).await;
@@ -171,7 +171,7 @@ impl Backups {
             () = paused => None,
         };
         tracing::debug!(source = schedule.source, ?ending, "a backup has ended");
-        self.update(schedule, |record| record.end(schedule, ending, wall()));
+        self.update(schedule, |record| record.end(schedule, ending, now()));
         let this = Arc::clone(self);
         if let Ok(Err(error)) = on_disk(move || this.file.save(&this.records.lock())).await {
             tracing::warn!(%error, "failed to record a backup");
@@ -192,7 +192,7 @@ impl Backups {
             sleep(tick(&schedule)).await;
             let backup = self.view(&schedule, false).await;
             let findings = [backup.findings, self.risks().await].concat();
-            for finding in alarm.due(findings, schedule.every, Instant::now(), wall()) {
+            for finding in alarm.due(findings, schedule.every, Instant::now(), now()) {
                 tracing::warn!("{}: {}", finding.text, finding.remedy);
                 let alerted = process::alert(&schedule, &finding).await;
                 self.update(&schedule, |it| it.has_alert_failed = alerted.is_err());
@@ -222,7 +222,7 @@ impl Backups {
     async fn view(&self, schedule: &Schedule, has_risks: bool) -> Backup {
         let pause = self.pause().await;
         let record = self.record(schedule);
-        let overdue = record.overdue(schedule, wall(), pause);
+        let overdue = record.overdue(schedule, now(), pause);
         let mut series = self.snapshots(schedule).await;
         let mut troubles = Vec::from_iter(snapshots::held(&series).chain(record.trouble()));
         troubles.extend(

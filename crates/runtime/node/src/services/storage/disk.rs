@@ -1,12 +1,12 @@
 //! The disk on which this device keeps the files of others.
 
 use super::{Host, entries, handlers::failure};
-use crate::disk::space::DiskSpace;
 use pocketmesh_api::{
     Answer, Api, Failure,
     keeping::{KeepDisk, Keeping, MOVE_KEPT},
     reason,
 };
+use pocketmesh_home::space::DiskSpace;
 use pocketmesh_io::blocking;
 use std::{path::PathBuf, sync::Arc};
 

@@ -1,7 +1,7 @@
 //! What storage keeps in the data folder.
 
 use super::backups::{Records, schedule};
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_storage::check;
 
 const FROM_WORDS: &str = "run `pocketmesh storage restore` with your storage recovery phrase";

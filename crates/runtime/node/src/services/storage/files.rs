@@ -5,7 +5,6 @@ use super::{
     handlers::{failure, locker},
     unfinished,
 };
-use crate::answers::{in_pieces, on_disk};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Api, Chunks, Failure,
@@ -14,6 +13,7 @@ use pocketmesh_api::{
     storage::{self as api, Exported, ExportedBlock},
 };
 use pocketmesh_backup::serve::{archive, files, snapshots, uploads};
+use pocketmesh_host::answers::{in_pieces, on_disk};
 use pocketmesh_storage::Locker;
 use std::sync::Arc;
 

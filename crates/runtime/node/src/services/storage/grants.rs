@@ -1,16 +1,15 @@
 //! Who may store files on this device, and who may act on the owner's storage.
 
 use super::Host;
-use crate::{
-    home::Config,
-    views::grants::{audience, may},
-};
+use super::settings::Keep;
 use pocketmesh_api::Grant;
+use pocketmesh_home::Config;
+use pocketmesh_host::{audience, may};
 use pocketmesh_protocol::Peer;
 
 pub(super) fn all(host: &Host, peer: &Peer, config: &Config) -> Vec<Grant> {
     let mut grants = Vec::new();
-    let keep = &config.keep;
+    let keep = config.table::<Keep>();
     if let Some(space) = keep.offered_space() {
         let may = format!("store encrypted files here, up to {space} in total");
         grants.push(Grant::new(audience(peer, config), may, "keep leave"));

@@ -3,7 +3,6 @@
 pub(super) use pocketmesh_backup::serve::failure;
 
 use super::{Host, views};
-use crate::answers::no_member;
 use pocketmesh_api::{
     Answer, Api, Code, Failure,
     keeping::{DROP_KEPT, GET_KEEPING, Keeping},
@@ -12,6 +11,7 @@ use pocketmesh_api::{
         S3Settings,
     },
 };
+use pocketmesh_host::answers::no_member;
 use pocketmesh_io::Words;
 use pocketmesh_protocol::services::storage::{Client, Input};
 use pocketmesh_storage::{Access, Error, Locker, Storage};

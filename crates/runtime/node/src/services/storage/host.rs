@@ -1,9 +1,9 @@
 //! What storage needs of the daemon: peers, streams, and the event loop.
 
 use super::{disk, entries, s3};
-use crate::services::{Context, View, directory::LOOPBACK_BYTES};
 use futures::future::join_all;
 use parking_lot::Mutex;
+use pocketmesh_host::{Context, View, directory::LOOPBACK_BYTES};
 use pocketmesh_io::{BoxStream, spawn};
 use pocketmesh_protocol::services::storage::Input;
 use pocketmesh_storage::{Contacts, Event, Offer, Result, Storage};

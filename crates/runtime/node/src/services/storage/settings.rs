@@ -1,9 +1,20 @@
 //! The settings for storage at other peers: `[keep]` and `[rent]`.
 
+use pocketmesh_api::{Finding, reason::storage::KEEPING_RESTRICTED};
+use pocketmesh_home::{
+    Config,
+    grants::Kind,
+    settings::{PeerList, Settings, Table},
+};
 use pocketmesh_protocol::services::storage::{KeepTerms, RentTerms};
 use pocketmesh_types::{LockerId, PeerId, factors::Requirements, size::Size, span::Span};
 use serde::Deserialize;
 use std::collections::BTreeSet;
+
+pub const TABLES: &[Table] = &[
+    Table::of::<Keep>("keep", &["price"]),
+    Table::of::<Rent>("rent", &[]),
+];
 
 /// What this device keeps for others.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -50,6 +61,42 @@ impl Default for Rent {
             require: terms.require,
         }
     }
+}
+
+impl Settings for Rent {}
+
+impl Settings for Keep {
+    fn check(&self) -> Result<(), &'static str> {
+        match self.price {
+            1..=1_000_000 => Ok(()),
+            _ => Err("keep.price: use 1 to 1000000"),
+        }
+    }
+
+    fn peer_lists(&self) -> Vec<PeerList<'_>> {
+        let lists = [
+            (Kind::Keep, "keep.friends", &self.friends),
+            (Kind::KeepForever, "keep.forever", &self.forever),
+        ];
+        lists
+            .map(|(kind, key, peers)| PeerList { kind, key, peers })
+            .into()
+    }
+}
+
+/// Says so if the device gives disk space, while a setting for all services excludes clients.
+pub fn keeping_restriction(config: &Config) -> Option<Finding> {
+    let excluded = if config.provide.private {
+        "this device is private (`provide.private`), so peers outside your fleet"
+    } else if !config.allow.requesters.is_empty() {
+        "peers outside your fleet and your allow list"
+    } else {
+        return None;
+    };
+    config.table::<Keep>().offered_space()?;
+    Some(KEEPING_RESTRICTED.saying(format!(
+        "{excluded} get no space here, and must move their stored files elsewhere"
+    )))
 }
 
 impl Keep {

@@ -5,7 +5,6 @@ use super::{
     handlers::{failure, locker},
     views,
 };
-use crate::transfer;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Api, Finding,
@@ -14,6 +13,7 @@ use pocketmesh_api::{
     storage::{self as api, StorageTransfers, SyncUpdate},
     transfer::{Transfer, Wait},
 };
+use pocketmesh_host::transfer;
 use pocketmesh_io::blocking;
 use pocketmesh_network::Hindrance;
 use pocketmesh_protocol::services::storage::Input;

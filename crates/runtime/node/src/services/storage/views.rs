@@ -1,11 +1,8 @@
 //! How lockers and rentals stand, and why. specs/guides/storage.md lists the findings.
 
+use super::settings::{Rent, keeping_restriction};
 use super::{Host, handlers::failure, sync, unfinished};
-use crate::{
-    answers::on_disk,
-    clock::wall,
-    services::{self, View},
-};
+use crate::services;
 use pocketmesh_api::{
     Answer, Finding, Reason,
     keeping::{Keeping, Rental},
@@ -13,6 +10,8 @@ use pocketmesh_api::{
     storage::{Keeper, KeeperState, Locker, LockerHealth, Lockers},
     transfer::Wait,
 };
+use pocketmesh_host::{View, answers::on_disk};
+use pocketmesh_io::now;
 use pocketmesh_protocol::services::storage::{Client, Contact, Health, Tab};
 use pocketmesh_storage::{Error, Heard, Storage, Usage};
 use pocketmesh_types::{
@@ -80,7 +79,7 @@ fn reason_of(error: &Error) -> Reason {
 }
 
 fn after(seconds: Option<u64>) -> Option<UnixTime> {
-    Some(wall() + Duration::from_secs(seconds?))
+    Some(now() + Duration::from_secs(seconds?))
 }
 
 fn blank(id: LockerId, outline: Outline) -> Locker {
@@ -272,7 +271,7 @@ fn add_health(view: View<'_>, client: &Client, locker: &mut Locker) {
                 reason::CHOOSE_MESH
             );
         }
-        let require = view.config.rent.require;
+        let require = view.config.table::<Rent>().require;
         if !require.is_empty() {
             finding.text += &format!(", under `rent.require` ({require})");
         }
@@ -357,7 +356,7 @@ fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding
     };
     let is_away = |it: &Keeper| {
         let since = client.tab(&it.peer).and_then(|tab| tab.failing_since);
-        it.state == KeeperState::Silent && since.is_some_and(|it| it + AWAY_AFTER < wall())
+        it.state == KeeperState::Silent && since.is_some_and(|it| it + AWAY_AFTER < now())
     };
     let any = |state| keepers.iter().any(|keeper| keeper.state == state);
     let is_readable = health.whole >= health.needed;
@@ -460,6 +459,6 @@ pub fn keeping(view: View<'_>) -> Keeping {
         folder: String::new(),
         friends: terms.friends.iter().copied().collect(),
         rentals,
-        findings: Vec::from_iter(finding.into_iter().chain(view.config.keeping_restriction())),
+        findings: Vec::from_iter(finding.into_iter().chain(keeping_restriction(view.config))),
     }
 }

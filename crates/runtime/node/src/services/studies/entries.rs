@@ -1,6 +1,6 @@
 //! What studies keep in the data folder.
 
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_study::check;
 
 pub const ALL: &[Entry] = &[FOLDER, REGISTER, PEOPLE, CONSENTS, TERMS, ROUNDS, OWN];

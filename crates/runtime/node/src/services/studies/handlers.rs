@@ -1,11 +1,11 @@
 //! The requests about studies.
 
 use super::{Host, State, views};
-use crate::answers::in_pieces;
 use pocketmesh_api::{
     Answer, Api, Chunks, Code, Failure,
     study::{FETCH_TERMS, FetchTerms, GET_STUDIES, RUN_STUDY, Studies},
 };
+use pocketmesh_host::answers::in_pieces;
 use pocketmesh_study::{Invitation, holder};
 use pocketmesh_types::StudyId;
 use std::{io, sync::Arc, time::Duration};

@@ -1,7 +1,7 @@
 //! What holders and coordinators need of the daemon.
 
-use crate::services::Context;
 use parking_lot::Mutex;
+use pocketmesh_host::Context;
 use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::services::studies::{Delivery, Effect, Input, State};
 use pocketmesh_study::{Invitation, program::Sandbox};
@@ -109,7 +109,10 @@ impl pocketmesh_study::Host for Host {
     }
 
     fn sandbox(&self) -> Arc<dyn Sandbox> {
-        Arc::new(self.context.private_sandbox())
+        Arc::new(
+            self.context
+                .with_home(crate::compute::local::PrivateSandbox::of),
+        )
     }
 
     fn is_paused(&self) -> bool {

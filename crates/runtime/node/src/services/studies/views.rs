@@ -1,15 +1,12 @@
 //! Studies and privacy budgets, as the API shows them.
 
 use super::{entries, joined::Participation};
-use crate::{
-    services::{Health, View},
-    transfer,
-};
 use pocketmesh_api::{
     reason,
     study::{DataSet, DataUse, JoinedStudy, OwnStudy, Studies, StudyState},
     transfer::Transfer,
 };
+use pocketmesh_host::{Health, View, transfer};
 use pocketmesh_io::consent;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::studies::State;

@@ -1,12 +1,7 @@
 //! The table of grants and denials for single devices, as the owner is shown it.
 
-use super::may;
 use crate::{
-    grants::{
-        Grant, Kind, Row, Rows,
-        removals::{Offer, all_grants},
-    },
-    home::Config,
+    grants::removals::{Offer, all_grants},
     views::trust::terms_of,
 };
 use pocketmesh_api::{
@@ -14,6 +9,11 @@ use pocketmesh_api::{
     grant::{DeviceGrant, GrantKey, GrantState},
     reason::mesh::AWAITS_CONFIRMATION,
 };
+use pocketmesh_home::{
+    Config,
+    grants::{Grant, Kind, Row, Rows},
+};
+use pocketmesh_host::may;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::PeerId;
 use std::collections::BTreeSet;

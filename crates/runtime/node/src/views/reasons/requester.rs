@@ -1,8 +1,8 @@
 //! Why other peers work for a job or do not, for the job's owner.
 
 use super::Fate;
-use crate::home::Size;
 use pocketmesh_api::{Finding, Reason, reason::neighbour};
+use pocketmesh_home::Size;
 use pocketmesh_types::{NoBidReason, UnixTime, factors::Comparison, limits, text::span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 use std::time::Duration;

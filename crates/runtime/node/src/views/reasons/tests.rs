@@ -1,8 +1,11 @@
-//! Keeps the tables of specs/reasons.md true. `UPDATE_SNAPSHOTS=1` writes them.
+//! Checks that the declared reasons are what the daemon says.
 
 use super::*;
-use crate::{device::words::of_rule, services::ServiceKind};
-use pocketmesh_api::{Reason, reason};
+use crate::device::words::of_rule;
+use pocketmesh_api::{
+    Reason,
+    reason::{self, line},
+};
 use pocketmesh_device::Reason as Rule;
 use pocketmesh_ledger::record::Debtor;
 use pocketmesh_protocol::compute::LeaseEnded;
@@ -10,10 +13,7 @@ use pocketmesh_types::{
     BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, Service, UnixTime,
     factors::Requirements, job::TaskLimits, limits,
 };
-use std::{collections::BTreeSet, env, fs, time::Duration};
-
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../specs/reasons.md");
-const TABLE_HEAD: &str = "| code | sentence | next step |\n| --- | --- | --- |";
+use std::{collections::BTreeSet, time::Duration};
 
 /// The job of the examples.
 pub fn needs() -> Needs {
@@ -110,25 +110,21 @@ fn waits() -> [WaitReason; 27] {
     ]
 }
 
-/// The tables, in the order of the page.
+/// The tables that have examples.
 fn tables() -> impl Iterator<Item = Vec<Finding>> {
-    let core = [
+    let tables = [
         reason::job::ALL,
         reason::neighbour::ALL,
         reason::device::ALL,
         reason::offer::ALL,
         reason::debt::ALL,
-        reason::earnings::ALL,
-        reason::damage::ALL,
     ];
-    core.into_iter()
-        .chain(ServiceKind::ALL.map(ServiceKind::reasons))
-        .chain([reason::mesh::ALL, reason::trust::ALL])
-        .filter(|table| !table.is_empty())
+    tables
+        .into_iter()
         .map(|table| table.iter().copied().map(Reason::finding).collect())
 }
 
-/// What the daemon says in the situations of the first five tables.
+/// What the daemon says in the situations of these tables.
 fn examples() -> [Vec<Finding>; 5] {
     let usage = Usage {
         blobs: 9,
@@ -156,7 +152,7 @@ fn examples() -> [Vec<Finding>; 5] {
 
 #[test]
 fn no_sentence_and_no_code_stands_for_two_causes() {
-    for table in tables().chain(examples()) {
+    for table in examples() {
         let codes: BTreeSet<_> = table.iter().map(|finding| &finding.code).collect();
         let sentences: BTreeSet<_> = table.iter().map(|finding| &finding.text).collect();
         assert_eq!([codes.len(), sentences.len()], [table.len(); 2]);
@@ -180,32 +176,6 @@ fn rules_and_refusals_have_their_names_as_codes() {
     for reason in NoBidReason::ALL {
         assert_eq!(worker::of_refusal(reason).code, reason.name());
         assert_eq!(requester::reason_of(reason).code(), reason.name());
-    }
-}
-
-#[test]
-fn the_page_lists_every_reason_as_people_read_it() {
-    let page = fs::read_to_string(PAGE).expect("the page");
-    let mut paragraphs: Vec<String> = page.trim_end().split("\n\n").map(Into::into).collect();
-    let mut places = paragraphs
-        .iter_mut()
-        .filter(|text| text.starts_with(TABLE_HEAD));
-    for table in tables() {
-        let place = places.next().expect("a place for each table");
-        *place = TABLE_HEAD.into();
-        for Finding { code, text, remedy } in table {
-            *place += &format!("\n| `{code}` | {text} | {remedy} |");
-        }
-    }
-    assert_eq!(places.next(), None, "a table without declarations");
-    let current = paragraphs.join("\n\n") + "\n";
-    if env::var_os("UPDATE_SNAPSHOTS").is_some() {
-        fs::write(PAGE, current).expect("written");
-    } else {
-        assert!(
-            page == current,
-            "specs/reasons.md is out of date: run this test with UPDATE_SNAPSHOTS=1"
-        );
     }
 }
 

@@ -1,8 +1,11 @@
 //! Why this device earns what it does: its state now, and what became of the recent offers.
 
 use super::auctions::Auctions;
-use crate::{clock::wall, device::Device, home::Provide, transfer, views::reasons::worker};
+use crate::{device::Device, views::reasons::worker};
 use pocketmesh_api::{Cause, Finding, reason};
+use pocketmesh_home::Provide;
+use pocketmesh_host::transfer;
+use pocketmesh_io::now;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::NoBidReason;
@@ -20,7 +23,7 @@ pub fn causes(
     network: &Handle,
 ) -> Vec<Cause> {
     let mut counted: Vec<Cause> = Vec::new();
-    for finding in auctions.recent(wall(), RECENT).map(worker::of_fate) {
+    for finding in auctions.recent(now(), RECENT).map(worker::of_fate) {
         match counted.iter_mut().find(|cause| cause.finding == finding) {
             Some(cause) => cause.offers += 1,
             None => counted.push(Cause { finding, offers: 1 }),

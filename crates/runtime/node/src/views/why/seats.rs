@@ -1,8 +1,8 @@
 //! Who ran the last tasks of our jobs, what each of them said, and when.
 
 use super::grid;
-use crate::clock::wall;
 use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage};
+use pocketmesh_io::now;
 use pocketmesh_protocol::{FinalTask, compute::jobs::view::JobView};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, limits};
 use std::collections::{HashMap, VecDeque};
@@ -30,7 +30,7 @@ impl Seats {
     pub fn on_assigned(&mut self, job: JobView<'_>, task: TaskIndex, worker: PeerId) {
         let seat = SeatRow {
             audit: grid::is_audited(job, task),
-            assigned: Some(wall()),
+            assigned: Some(now()),
             ..seat_of(worker)
         };
         self.add((task, job.id()), seat);
@@ -55,14 +55,14 @@ impl Seats {
     /// A peer commits to an outcome.
     pub fn on_committed(&mut self, key: Key, worker: PeerId) {
         if let Some(seat) = self.unclaimed(key, worker) {
-            seat.committed.get_or_insert_with(wall);
+            seat.committed.get_or_insert_with(now);
         }
     }
 
     /// A peer claims an outcome, or this device has computed one.
     pub fn on_claimed(&mut self, key: Key, worker: PeerId, outcome: &Outcome) {
         if let Some(seat) = self.unclaimed(key, worker) {
-            seat.claimed = Some(wall());
+            seat.claimed = Some(now());
             seat.digest = Some(outcome.digest());
         }
     }

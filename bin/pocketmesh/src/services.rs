@@ -1,0 +1,71 @@
+//! The one list of services. Each but the relay and custody is a feature of cargo.
+
+use pocketmesh_cli::context::Commands;
+use pocketmesh_home::services::{self, Missing};
+use pocketmesh_host::{Declaration, Service};
+use pocketmesh_node::{Custody, Relay};
+
+/// A service, whether this build has it or not.
+pub struct Listed {
+    /// What a build without it must leave alone. A test compares that with the declaration.
+    pub if_missing: Option<Missing>,
+    /// The names of its commands.
+    pub names: &'static [&'static str],
+    pub declaration: Option<fn() -> Declaration>,
+    pub commands: Option<&'static dyn Commands>,
+}
+
+/// `feature: crate, its folders, its tables of settings, its commands`
+macro_rules! optional {
+    ($feature:literal: $service:ident, $folders:expr, $tables:expr, $names:expr) => {
+        Listed {
+            if_missing: Some(Missing { feature: $feature, folders: &$folders, tables: &$tables }),
+            names: &$names,
+            declaration: cfg_select! { feature = $feature => Some($service::DECLARATION), _ => None },
+            commands: cfg_select! { feature = $feature => Some($service::COMMANDS), _ => None },
+        }
+    };
+}
+
+const fn always<S: Service>() -> Listed {
+    Listed {
+        if_missing: None,
+        names: &[],
+        declaration: Some(S::declaration),
+        commands: None,
+    }
+}
+
+/// In the order in which `status` shows them.
+pub const ALL: &[Listed] = &[
+    always::<pocketmesh_node::Storage>(),
+    always::<pocketmesh_node::Sites>(),
+    optional!("exit": pocketmesh_exit_service, ["exit"], ["exit"], ["proxy", "exit"]),
+    always::<pocketmesh_node::Studies>(),
+    always::<Relay>(),
+    always::<Custody>(),
+    always::<pocketmesh_node::chain::Chain>(),
+    always::<pocketmesh_node::Sharing>(),
+];
+
+/// The services of this build, for its daemon.
+pub fn declarations() -> Vec<Declaration> {
+    ALL.iter()
+        .filter_map(|service| Some(service.declaration?()))
+        .collect()
+}
+
+/// Their parts of the command line.
+pub fn commands() -> Vec<&'static dyn Commands> {
+    ALL.iter().filter_map(|service| service.commands).collect()
+}
+
+/// Tells this process which files and settings a data folder may have.
+pub fn register() {
+    let built = declarations().into_iter().map(|service| service.data);
+    let missing = ALL.iter().filter(|service| service.declaration.is_none());
+    services::register(
+        built.collect(),
+        missing.filter_map(|service| service.if_missing).collect(),
+    );
+}

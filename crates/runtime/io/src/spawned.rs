@@ -1,4 +1,4 @@
-//! Starts tasks as tokio does, but all with one type.
+//! Starts tasks as tokio does, but all with one type, and in the span of their caller.
 //!
 //! For each type of future or closure, tokio's machinery of tasks is compiled up to four times.
 //! Two allocations for each task save the compiler some ten thousand functions in the daemon.
@@ -11,6 +11,7 @@ use std::{
     task::{Context, Poll},
 };
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
+use tracing::{Instrument, Span};
 
 type AnyOutput = Box<dyn Any + Send>;
 
@@ -36,11 +37,12 @@ fn erase<T: Send + 'static>(output: T) -> AnyOutput {
 }
 
 fn spawn_any(future: BoxFuture<'static, AnyOutput>) -> JoinHandle<AnyOutput> {
-    tokio::spawn(future)
+    tokio::spawn(future.in_current_span())
 }
 
 fn spawn_blocking_any(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
-    tokio::task::spawn_blocking(work)
+    let span = Span::current();
+    tokio::task::spawn_blocking(move || span.in_scope(work))
 }
 
 impl<T> Spawned<T> {

@@ -121,7 +121,7 @@ impl Driver {
 
     fn on_disconnect(&mut self, peer: PeerId, reason: DisconnectReason) {
         match reason {
-            DisconnectReason::Requested => self.disconnect(peer, DISCONNECT_PAUSE),
+            DisconnectReason::Requested => self.disconnect(peer, DISCONNECT_PAUSE, "asked to"),
             DisconnectReason::Misbehaved(how) => self.ban(peer, "a peer broke the rules", &how),
         }
     }

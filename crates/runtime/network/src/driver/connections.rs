@@ -3,6 +3,7 @@
 use super::{
     Driver, Finished,
     dials::{self, Origin},
+    spans,
 };
 use crate::{
     address::{self, ADDRESSES_PER_PEER_MAX, Socket},
@@ -45,6 +46,7 @@ impl Driver {
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
     ) {
+        let _connection = spans::enter(Some(connection), Some(id));
         // The gate admits ed25519 keys only.
         let Some(peer) = identity::ours_of(&id) else {
             return;
@@ -60,6 +62,7 @@ impl Driver {
         self.learn(peer, via(origin.as_ref(), endpoint));
         let link = self.link_of(&id, connection, endpoint, pulse);
         let direction = link.direction;
+        tracing::debug!(address = %link.address, ?direction, purpose = ?link.purpose, "connected");
         let relay = address::relay_of(&link.address);
         let now = Instant::now();
         let owner = self.shared.door.owner(&peer);
@@ -224,6 +227,7 @@ impl Driver {
         connection: ConnectionId,
         info: identify::Info,
     ) {
+        let _connection = spans::enter(Some(connection), Some(*id));
         let Some(peer) =
             identity::ours_of(id).filter(|peer| self.link_mut(peer, connection).is_some())
         else {
@@ -486,10 +490,12 @@ impl Driver {
     }
 
     /// Closes all connections with a peer, and does not dial it for `pause`.
-    pub(super) fn disconnect(&mut self, peer: PeerId, pause: Duration) {
+    pub(super) fn disconnect(&mut self, peer: PeerId, pause: Duration, reason: &str) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
+        let _connection = spans::enter(None, Some(identity::libp2p_of(peer)));
+        tracing::debug!(reason, ?pause, "disconnecting");
         entry.pause = pause;
         entry.is_dismissed = true;
         if let Phase::Live(live) = &mut entry.phase {
@@ -503,7 +509,7 @@ impl Driver {
         let peers: Vec<PeerId> = self.peers.keys().copied().collect();
         peers
             .into_iter()
-            .for_each(|peer| self.disconnect(peer, Duration::ZERO));
+            .for_each(|peer| self.disconnect(peer, Duration::ZERO, "this device goes offline"));
     }
 
     /// Bans a peer that broke the rules: lowers its gossip score, disconnects it and refuses it for
@@ -516,7 +522,7 @@ impl Driver {
             .gossip
             .set_application_score(&id, gossip::GRAYLIST);
         behaviour.gate.ban(id, self.config.limits.ban);
-        self.disconnect(peer, self.config.limits.ban);
+        self.disconnect(peer, self.config.limits.ban, kind);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Dials addresses given by the user, bootstrap addresses and discovered peers.
 
-use super::{Driver, Finished, relays};
+use super::{Driver, Finished, relays, spans};
 use crate::{
     address::{self, Socket, Transport},
     connectivity::Event,
@@ -141,7 +141,10 @@ impl Driver {
                 let own = DialError::Own(attempt.given.clone());
                 self.try_next(attempt, own);
             }
-            Err(error) => self.give_up(attempt.origin, error),
+            Err(error) => {
+                tracing::debug!(address = %attempt.given, %error, "failed to resolve an address");
+                self.give_up(attempt.origin, error);
+            }
         }
     }
 
@@ -163,11 +166,13 @@ impl Driver {
     fn begin(&mut self, attempt: Attempt, opts: DialOpts) {
         let connection = opts.connection_id();
         let peer = attempt.expected;
+        let _connection = spans::enter(Some(connection), peer);
         let addresses = attempt
             .addresses
             .front()
             .into_iter()
             .chain(&attempt.at_once);
+        tracing::debug!(addresses = ?Vec::from_iter(addresses.clone()), "dialling");
         let dialled = Event::Dialled(addresses.filter_map(Socket::of).collect());
         self.connectivity.note(Instant::now(), dialled);
         self.dials.insert(connection, attempt);
@@ -182,6 +187,7 @@ impl Driver {
         found: Option<libp2p::PeerId>,
         error: &SwarmError,
     ) {
+        let _connection = spans::enter(Some(connection), found);
         // Kademlia also dials by itself; those dials have no attempt.
         let Some(mut attempt) = self.dials.remove(&connection) else {
             return;

@@ -49,7 +49,7 @@ impl Driver {
         entry.dial_error = reason.clone();
         self.warn_once(peer, "a peer has turned us away", &reason);
         self.shared.fail(reason);
-        self.disconnect(peer, TURNED_AWAY_PAUSE);
+        self.disconnect(peer, TURNED_AWAY_PAUSE, "it has turned us away");
         for bootstrap_peer in &mut self.bootstrap_peers {
             if bootstrap_peer.peer == Some(peer) {
                 bootstrap_peer.postpone(Instant::now() + TURNED_AWAY_PAUSE);
@@ -70,7 +70,7 @@ impl Driver {
         self.discovery.forget(&peer);
         let kademlia = &mut self.swarm.behaviour_mut().kademlia;
         kademlia.remove(&identity::libp2p_of(peer));
-        self.disconnect(peer, TURNED_AWAY_PAUSE);
+        self.disconnect(peer, TURNED_AWAY_PAUSE, "it is no member");
     }
 
     /// Disconnects one useless inbound peer if few inbound slots are left.
@@ -107,8 +107,7 @@ impl Driver {
             .max_by_key(|(_, entry)| (per_prefix.get(&entry.group()), unused_for(entry)))
             .map(|(peer, _)| *peer);
         if let Some(peer) = victim {
-            tracing::debug!(%peer, "evicting an unused inbound connection");
-            self.disconnect(peer, Duration::ZERO);
+            self.disconnect(peer, Duration::ZERO, "unused, and inbound slots are scarce");
         }
     }
 }

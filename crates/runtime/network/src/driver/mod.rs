@@ -22,6 +22,7 @@ mod relay_limits;
 mod relays;
 mod routes;
 mod sessions;
+mod spans;
 mod steering;
 
 use crate::{
@@ -308,8 +309,12 @@ impl Driver {
                 peer_id,
                 connection_id,
                 num_established,
+                cause,
                 ..
             } => {
+                let _connection = spans::enter(Some(connection_id), Some(peer_id));
+                // Without a cause, this device has closed it.
+                tracing::debug!(cause = cause.map(tracing::field::display), "closed");
                 self.on_closed(&peer_id, connection_id);
                 if num_established > 0 {
                     self.repeat_subscriptions(peer_id, connection_id);
@@ -341,8 +346,9 @@ impl Driver {
             SwarmEvent::ListenerClosed {
                 listener_id,
                 addresses,
-                ..
+                reason,
             } => {
+                tracing::debug!(?addresses, ?reason, "a listener or a reservation has ended");
                 addresses
                     .iter()
                     .for_each(|address| self.shared.unlisten(address));
@@ -379,7 +385,10 @@ impl Driver {
                     self.connectivity.note(Instant::now(), tested);
                 }
             }
-            BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
+            BehaviourEvent::HolePunching(event) => {
+                let _connection = spans::enter(None, Some(event.remote_peer_id));
+                tracing::debug!(result = ?event.result, "hole punching");
+            }
             BehaviourEvent::Circuits(event) => self.on_circuit_event(event),
             BehaviourEvent::Relay(event) => self.on_relay_event(&event),
             BehaviourEvent::Streams(inbound) => self.on_inbound_stream(inbound),

@@ -20,6 +20,7 @@ const CIRCUITS_MAX: usize = 64;
 
 impl Driver {
     pub(super) fn on_relay_event(&mut self, event: &relay::Event) {
+        tracing::debug!(?event, "relaying");
         let ends = match event {
             relay::Event::ReservationReqAccepted { src_peer_id, .. } => {
                 return self.on_client(src_peer_id);

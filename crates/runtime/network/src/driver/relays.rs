@@ -149,7 +149,7 @@ impl Driver {
             .map(|(peer, _)| *peer)
             .collect();
         for peer in forbidden {
-            self.disconnect(peer, Duration::ZERO);
+            self.disconnect(peer, Duration::ZERO, "its reservation is forbidden");
         }
     }
 
@@ -198,6 +198,7 @@ impl Driver {
     /// Bans a relay whose reservation does not last as long as its connection. Each renewal would
     /// cost us traffic and memory.
     pub(super) fn on_circuit_event(&mut self, event: Result<client::Event, libp2p::PeerId>) {
+        tracing::debug!(?event, "using a relay");
         let (Err(relay)
         | Ok(client::Event::ReservationReqAccepted {
             relay_peer_id: relay,

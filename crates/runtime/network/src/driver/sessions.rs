@@ -57,7 +57,7 @@ impl Driver {
                 self.open_direct(peer);
             }
             Phase::Rejected { at: due } | Phase::Unidentified { until: due } if due <= now => {
-                self.disconnect(peer, Duration::ZERO);
+                self.disconnect(peer, Duration::ZERO, "rejected, or not identified in time");
             }
             _ => {}
         }
@@ -89,8 +89,7 @@ impl Driver {
         needed.extend(self.source_of_offers());
         idle.retain(|peer| !needed.contains(peer) && !self.partners.contains(peer));
         for peer in idle {
-            tracing::debug!(%peer, "closing a connection that is no longer needed");
-            self.disconnect(peer, Duration::ZERO);
+            self.disconnect(peer, Duration::ZERO, "no longer needed");
         }
     }
 
@@ -143,7 +142,7 @@ impl Driver {
         };
         entry.broken += 1;
         if entry.broken > REOPENED_MAX {
-            self.disconnect(peer, REDIAL_PAUSE);
+            self.disconnect(peer, REDIAL_PAUSE, "its sessions keep breaking");
         }
     }
 
@@ -318,7 +317,7 @@ impl Driver {
                     "disconnecting a peer that is too slow",
                     &"too many messages are queued for it",
                 );
-                self.disconnect(peer, REDIAL_PAUSE);
+                self.disconnect(peer, REDIAL_PAUSE, "too slow");
             }
             End::Stopped | End::Broken | End::ReceiverDropped => {}
         }

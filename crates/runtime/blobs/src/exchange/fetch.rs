@@ -46,6 +46,7 @@ use std::{
 use supervisor::Supervisor;
 use target::Target;
 use tokio::sync::{Notify, RwLock, mpsc};
+use tracing::instrument;
 
 /// What to fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -288,6 +289,7 @@ impl Job {
 /// If the fetch fails or is cancelled, the verified parts of a blob of more than 256 KiB stay on
 /// disk, and the next fetch continues from there. If nothing was verified, nothing stays. Meanwhile
 /// we serve what we have to other peers. Uses memory for two parts per provider.
+#[instrument(level = "debug", skip_all, fields(blob = ?wanted.id.0), err(level = "debug"))]
 pub async fn fetch<C: Connect>(
     store: &Store,
     connect: &C,
@@ -351,6 +353,7 @@ pub async fn fetch<C: Connect>(
         .await
         .map_err(PutError::from)??;
     let from = std::mem::take(&mut *lock(&job.from));
+    tracing::debug!(len, ?from, "fetched");
     Ok(Fetched { len, from, faults })
 }
 

@@ -105,7 +105,13 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = bool>>(
     let mut writer = server.recipient.activity.watch(writer);
     let mut served = Served::default();
     let mut next = server.prepare(&mut reader).await?;
+    let mut last = None;
     while let Some((id, response)) = next {
+        // A large blob takes thousands of requests.
+        if last.replace(id) != Some(id) {
+            let is_refused = matches!(response, Response::NotHere);
+            tracing::debug!(blob = %id.short(), is_refused, "asked for a blob");
+        }
         served.requests += 1;
         let sending = server.send(&mut writer, id, response);
         let (sent, following) = futures::try_join!(sending, server.prepare(&mut reader))?;

@@ -87,7 +87,10 @@ pub async fn prove<C: Connect>(
             {
                 return Err(FetchError::TooLong { len, max_bytes });
             }
-            Err(fault) => drop(faults.insert(peer, fault)),
+            Err(fault) => {
+                tracing::debug!(peer = %peer.short(), "a provider {fault}");
+                faults.insert(peer, fault);
+            }
         }
     }
 }

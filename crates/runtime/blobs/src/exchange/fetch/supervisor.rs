@@ -18,6 +18,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep_until, timeout},
 };
+use tracing::Instrument;
 
 /// Providers that are used at the same time, besides those to which the source refers us.
 const WORKERS_MAX: usize = 16;
@@ -160,11 +161,13 @@ impl<C: Connect> Supervisor<C> {
     }
 
     fn start(&mut self, peer: PeerId) {
+        tracing::debug!(peer = %peer.short(), "asking a provider");
         let line = self.connect.line(peer);
         let provider = self.providers.entry(peer).or_default();
         provider.start(line.clone(), self.job.target.held_bytes());
         let worker = worker::run(Arc::clone(&self.job), self.connect.clone(), peer, line);
-        self.running.spawn(async move { (peer, worker.await) });
+        self.running
+            .spawn(async move { (peer, worker.await) }.in_current_span());
     }
 
     fn on_end(&mut self, peer: PeerId, end: End, store: &Store) -> Result<(), FetchError> {
@@ -182,13 +185,13 @@ impl<C: Connect> Supervisor<C> {
         let blob = self.job.subject.id;
         if fault.is_lie() {
             tracing::warn!(%peer, %blob, %fault, "a peer sent wrong data for a blob");
-        } else if fault.is_silence() {
-            tracing::debug!(%peer, %blob, %fault, "lost a provider");
         }
         let options = self.job.options;
         self.count_progress();
         let provider = self.providers.entry(peer).or_default();
         provider.on_failed(&fault, self.job.target.held_bytes(), &options);
+        let will_retry = provider.is_awaited();
+        tracing::debug!(peer = %peer.short(), will_retry, "a provider {fault}");
         // A peer that had nothing may have become a taker since.
         let is_hopeless = !matches!(fault, Fault::NotHere)
             && (provider.stage == Stage::Dropped || provider.failing_for() >= options.reach);

@@ -16,6 +16,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use tracing::Span;
 
 /// Workplaces that may wait for each core. A resident process may hold gigabytes.
 const IDLE_PER_CORE: usize = 2;
@@ -67,6 +68,8 @@ struct Ticket {
     gpus: u16,
     /// Until when its time is in the usage. `None` unless it is confined, and has begun.
     counted: Option<Instant>,
+    /// The span in which the task was submitted.
+    span: Span,
 }
 
 impl Runner {
@@ -119,6 +122,7 @@ impl Runner {
             since: Instant::now(),
             cores: task.setup.native.needs.cores(),
             counted: None,
+            span: Span::current(),
         };
         self.change(|state| state.queue.push_back((id, ticket, task)));
     }
@@ -253,6 +257,8 @@ impl Shared {
             if let Some(place) = state.take_retired() {
                 MutexGuard::unlocked(&mut state, || drop(place));
             } else if let Some((id, run, task)) = state.begin_next() {
+                let _task = state.running[&id].span.clone().entered();
+                tracing::debug!("a native task has got its cores");
                 // The last task may have freed the cores for several.
                 self.provide_threads(&mut state);
                 let suited = state

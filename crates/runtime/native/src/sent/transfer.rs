@@ -34,6 +34,7 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
+use tracing::Instrument;
 
 /// How long a task waits for an owner that gives nothing. Its laptop may be changing networks.
 pub const ABSENCE_MAX: Duration = Duration::from_secs(120);
@@ -128,7 +129,7 @@ impl Folders {
         flags.require_wanted()?;
         let (reply, answer) = sync_channel(1);
         let work = work.map(move |output| drop(reply.send(output)));
-        let task = self.peers.runtime().spawn(work.boxed());
+        let task = self.peers.runtime().spawn(work.in_current_span().boxed());
         loop {
             match answer.recv_timeout(TICK) {
                 Err(RecvTimeoutError::Timeout) => {
@@ -183,6 +184,7 @@ impl Streams {
             if refused_by(owner, &error).is_some() || progressed.elapsed() > ABSENCE_MAX {
                 return Err(error);
             }
+            tracing::debug!(%error, "asking again for sent files");
             sleep(RETRY_AFTER).await;
         }
     }

@@ -18,6 +18,7 @@ mod holders;
 mod hostile;
 mod housekeeping;
 mod large;
+mod log;
 mod lost;
 mod manners;
 mod memory;

@@ -55,6 +55,7 @@ use tokio::{
     sync::{Semaphore, mpsc},
     time::{sleep, timeout},
 };
+use tracing::{Instrument, debug_span};
 
 /// Fetches that run at once for the owner's own commands; further ones wait. [`queue`] bounds the
 /// fetches that peers cause.
@@ -267,9 +268,12 @@ impl Exchange {
         let mut queue = self.queue.lock();
         while let Some((cause, request)) = queue.next() {
             let item = request.item;
+            // The current span may be that of another job, whose fetch has just ended.
+            let job = request.from.job;
+            let span = debug_span!(parent: None, "job", id = job.map(|job| display(job.short())));
             // The task cannot end before `started` has noted it, because its end takes the same
             // lock.
-            let task = spawn(self.clone().run(cause, request));
+            let task = spawn(self.clone().run(cause, request).instrument(span));
             queue.started(cause, item, task.abort_handle());
         }
     }
@@ -699,7 +703,6 @@ impl Exchange {
                 Ok(())
             }
             Err(error) => {
-                tracing::debug!(blob = %blob.id, %error, "failed to fetch a blob");
                 if let FetchError::NotHere { faults, .. } = &error {
                     faults
                         .iter()

@@ -30,7 +30,7 @@ use crate::{
     measures::Measuring,
     services::{self, Services},
     views::{
-        detail, event_log,
+        detail, event_log, job_log,
         owner_log::OwnerLog,
         why::{Observer, story},
     },
@@ -287,6 +287,7 @@ impl Driver {
                     self.fetch(item, len, files_max, holders);
                 }
                 Effect::Compute(effect) => {
+                    let _job = self.observer.log.span_of(&effect, &self.peer).entered();
                     self.observer.on_effect(&self.peer, &effect);
                     self.compute
                         .perform(effect, &self.peer, self.home.config(), &mut self.grants);
@@ -308,6 +309,7 @@ impl Driver {
                     receipts,
                     voucher,
                 } => {
+                    job_log::on_payment(&receipts);
                     let content = self.payments.seal(id, receipts, voucher);
                     self.disk.append_credit(id, content);
                 }
@@ -353,6 +355,7 @@ impl Driver {
             self.compute.review_blobs(&self.peer);
         }
         let blobs = &self.services.blobs;
+        holders.job = job_log::awaiting(item, &self.peer);
         holders.may_be_folder = matches!(item, Item::Tree(_)) && self.peer.awaits_folder(&item);
         let is_of_member = holders.from.iter().any(|peer| self.peer.is_member(peer));
         if let Some(job) = self.peer.jobs().awaiting(item).next() {
@@ -410,6 +413,7 @@ impl Driver {
 
     fn store(&mut self, id: RecordId, record: Record) {
         if let Some(record) = record.as_compute() {
+            job_log::on_record(record);
             // Soon the job's runs are cancelled, and nothing shows that they lacked room.
             if let &compute::Record::Closed { job, .. } = record
                 && let Some(why) = detail::why_expired(self.job_facts(), &job)
@@ -435,6 +439,7 @@ impl Driver {
         match event {
             protocol::Event::Credit(event) => self.payments.on_event(event),
             protocol::Event::Compute(event) => {
+                let _job = self.observer.log.on_event(&event, &self.peer).entered();
                 self.compute.on_event(&event, &self.peer);
                 self.observer.on_event(&self.peer, &event);
                 self.owner_log.on_event(&event, &self.peer);
@@ -483,6 +488,10 @@ impl Driver {
                 };
                 let now = self.clock.now();
                 if let Some(heard) = self.mesh.on_gossip(token, raw, &self.peer, now).await {
+                    if let Input::GossipHeard { message, .. } = &heard {
+                        let log = &mut self.observer.log;
+                        log.on_message("heard", source, &message.content, &self.peer);
+                    }
                     self.tell(heard).await;
                 }
             }
@@ -491,6 +500,8 @@ impl Driver {
                 protocol,
                 stream,
             } => {
+                let _stream =
+                    tracing::debug_span!("stream", protocol, peer = %peer.short()).entered();
                 if let Some(for_folders) = self.services.accept(protocol, peer, stream) {
                     self.compute.native().accept(for_folders, &self.peer);
                 }

@@ -7,6 +7,7 @@ pub mod estimate;
 pub mod event_log;
 pub mod grants;
 pub mod health;
+pub mod job_log;
 pub mod job_transfer;
 pub mod members;
 pub mod needs;

@@ -2,7 +2,7 @@
 
 use super::flows::Flow;
 use pocketmesh_blobs::{Sharing, store::Hold};
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, JobId, PeerId};
 use std::sync::Arc;
 
 /// The source sends fewer bytes sooner than its fetchers could find each other.
@@ -32,6 +32,8 @@ pub struct Holders {
     pub sharing: Option<Sharing>,
     /// Counts the data that arrives.
     pub flow: Flow,
+    /// The job in whose span the fetch is logged.
+    pub job: Option<JobId>,
 }
 
 impl Holders {

@@ -20,6 +20,7 @@ use pocketmesh_sandbox::{Executor, Failure, LoadError, Priority, Tap};
 use pocketmesh_types::{JobId, Outcome, Output, limits};
 use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
+use tracing::Span;
 
 /// Waits until an execution has ended, and returns all that have.
 pub async fn next_finished(from: &mut mpsc::Receiver<Finished>) -> Option<Vec<Finished>> {
@@ -50,6 +51,7 @@ struct Begun {
     shortages: u32,
     /// Its job stops, so it is not repeated.
     is_terminated: bool,
+    span: Span,
 }
 
 #[derive(Debug, Clone)]
@@ -138,7 +140,9 @@ impl Runs {
             waits_for: None,
             shortages: 0,
             is_terminated: false,
+            span: Span::current(),
         };
+        tracing::debug!(is_own = begun.is_own, "a task begins");
         self.begun.insert(run, begun);
     }
 
@@ -192,7 +196,13 @@ impl Runs {
         )
     }
 
+    fn span_of(&self, run: RunId) -> Span {
+        let begun = self.begun.get(&run);
+        begun.map_or_else(Span::none, |begun| begun.span.clone())
+    }
+
     pub fn cancel(&mut self, run: RunId) {
+        tracing::debug!(parent: &self.span_of(run), "a task is cancelled");
         self.begun.remove(&run);
         self.last_words.remove(&run);
         self.runner.cancel(run);
@@ -212,11 +222,13 @@ impl Runs {
     }
 
     pub fn suspend(&self, run: RunId) {
+        tracing::debug!(parent: &self.span_of(run), "a task is suspended");
         self.runner.suspend(run);
         self.native.runner().set_suspended(run.0, true);
     }
 
     pub fn resume(&self, run: RunId) {
+        tracing::debug!(parent: &self.span_of(run), "a task continues");
         self.runner.resume(run);
         self.native.runner().set_suspended(run.0, false);
     }
@@ -270,6 +282,10 @@ impl Runs {
     pub fn end(&mut self, finished: Finished, peer: &Peer) -> Option<Result<Kept, NoOutcome>> {
         let is_suspect = peer.capacity().is_disk_full() && self.may_lack_room(&finished);
         let (run, result) = finished;
+        let _task = self.span_of(run).entered();
+        if let Ok(Executed { outcome, took, .. }) = &result {
+            tracing::debug!(exit = ?outcome.exit, ?took, "a task has ended");
+        }
         let may_wait = self.may_wait(run, peer.jobs());
         let result = match result {
             Ok(_) if is_suspect && may_wait => {

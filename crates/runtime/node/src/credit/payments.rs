@@ -62,6 +62,7 @@ impl Payments {
     /// The message that acknowledges a client's voucher. If it is lost, the client shows its
     /// voucher again, and then gets another one.
     pub fn acknowledgement(&self, ack: PaymentAck) -> Message {
+        tracing::debug!(peer = %ack.client.short(), total = %ack.cumulative, "was paid");
         let statements = vec![statement::seal(&Statement::PaymentAck(ack), &*self.key)];
         Message::Payment(wire::Payment { statements })
     }

@@ -5,6 +5,7 @@ use pocketmesh_network::{Event, Stream};
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
+use tracing::Instrument;
 
 /// Dropping it ends all the streams that it serves.
 pub struct Inbox {
@@ -38,7 +39,7 @@ impl Inbox {
         let total: usize = self.tasks.values().map(JoinSet::len).sum();
         let of_peer = self.tasks.entry(peer).or_default();
         if of_peer.len() < self.limits.per_peer && total < self.limits.total {
-            of_peer.spawn(service.accept(stream));
+            of_peer.spawn(service.accept(stream).in_current_span());
         } else {
             tracing::debug!(%peer, "refused a stream: too many are being served");
         }

@@ -11,6 +11,7 @@ pub mod seats;
 pub mod story;
 mod timeline;
 
+use super::job_log::JobLog;
 use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer, RunId,
@@ -27,6 +28,7 @@ pub struct Observer {
     pub seats: seats::Seats,
     pub probes: probes::Probes,
     pub found: story::Found,
+    pub log: JobLog,
     /// When this device has taken each of its leases.
     pub taken: BTreeMap<LeaseId, UnixTime>,
 }
@@ -47,6 +49,7 @@ impl Observer {
     /// `peer` sends a message.
     pub fn on_sent(&mut self, peer: &Peer, to: PeerId, message: &Message) {
         timeline::on_sent(message);
+        self.log.on_message("sent", to, message, peer);
         self.auctions.on_message(peer.me(), to, message);
         if let Message::Assign(assign) = message
             && let Some(job) = peer.jobs().of_lease(&assign.lease)
@@ -80,6 +83,7 @@ impl Observer {
 
     /// `peer` is about to handle a message, and has not checked it yet.
     pub fn on_received(&mut self, peer: &Peer, from: PeerId, message: &Message) {
+        self.log.on_message("received", from, message, peer);
         match message {
             Message::Commit(commit) => {
                 for row in &commit.commits {

@@ -19,6 +19,7 @@ pub mod machines;
 pub mod manifests;
 pub mod openings;
 pub mod outline;
+mod pattern;
 pub mod programs;
 pub mod purity;
 pub mod ratchet;

@@ -3,7 +3,7 @@
 
 use toml::{Table, Value};
 
-use crate::{Finding, purity};
+use crate::{Finding, arrows::IN_GUESTS, purity};
 
 /// A parsed `Cargo.toml` or another settings file.
 #[derive(Clone, Debug)]
@@ -25,14 +25,6 @@ const INHERITED: [&str; 6] = [
     "lints.workspace",
 ];
 
-/// These keep their own versions, or each release would change the guests or their lock files.
-const IN_GUESTS: [&str; 4] = [
-    "runtime/kernels",
-    "runtime/text",
-    "services/models/engine",
-    "services/models/nn",
-];
-
 /// Folders with programs that are built only on request.
 const EXCLUDED: [&str; 1] = ["crates/guests"];
 
@@ -45,9 +37,8 @@ pub fn check_crates(manifests: &[Manifest]) -> Vec<Finding> {
 }
 
 fn not_inherited(manifest: &Manifest) -> impl Iterator<Item = Finding> + '_ {
-    let is_in_guests = IN_GUESTS
-        .iter()
-        .any(|name| manifest.path == format!("crates/{name}/Cargo.toml"));
+    // These keep their own versions, or each release would change the guests or their lock files.
+    let is_in_guests = IN_GUESTS.contains(&manifest.path.trim_suffix("/Cargo.toml"));
     let missing = INHERITED
         .iter()
         .filter(move |key| !(is_in_guests && **key == VERSION))

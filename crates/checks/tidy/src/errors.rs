@@ -1,6 +1,6 @@
 //! The errors of services are types. A caller cannot match on a `String`, and it loses the cause.
 
-use crate::{Finding, Outline, outline::Token, services::SERVICES};
+use crate::{Finding, Outline, outline::Token, pattern::matches_any, services::SERVICES};
 
 const REMEDY: &str =
     "this error is a `String`: declare an enum with `thiserror` beside the operation";
@@ -20,7 +20,7 @@ pub fn check(outlines: &[Outline]) -> Vec<Finding> {
 }
 
 fn is_covered(file: &Outline) -> bool {
-    !file.is_test_file() && SERVICES.iter().any(|folder| file.path.starts_with(folder))
+    !file.is_test_file() && matches_any(SERVICES, &file.path)
 }
 
 /// Whether `tokens` begin with type arguments of which the second is `String`.

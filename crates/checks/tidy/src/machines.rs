@@ -4,16 +4,21 @@
 //! spread over many files. A free function that takes the type and uses its private fields is a
 //! method in all but form, and counts as one.
 
-use crate::outline::{Function, Parameter, Token, Type};
+use crate::outline::{Function, Parameter, Token, Type, by_crate};
+use crate::pattern::matches;
 use crate::ratchet::{self, Ratchet, Spread};
 use crate::{Finding, Outline};
 
-/// The source folders with this rule, and how many files may have methods of one type there. The
-/// file that declares the type is one of them.
+/// The crates with this rule, and how many files may have methods of one type there. The file that
+/// declares the type is one of them.
 const FILES_MAX: &[(&str, usize)] = &[
-    ("crates/core/protocol/src/", 2),
-    ("crates/runtime/node/src/", 3),
-    ("crates/runtime/network/src/", 3),
+    ("crates/core/protocol", 2),
+    ("crates/runtime/home", 3),
+    ("crates/runtime/host", 3),
+    ("crates/runtime/local", 3),
+    ("crates/runtime/network", 3),
+    ("crates/runtime/node", 3),
+    ("crates/services/*/service", 3),
 ];
 
 /// A type that has methods in more files than its folder allows.
@@ -82,11 +87,11 @@ fn judge_exception(spread: &Spread, sliced: &[Sliced<'_>]) -> Option<Finding> {
 
 fn sliced_types(outlines: &[Outline]) -> Vec<Sliced<'_>> {
     let mut found = Vec::new();
-    for &(folder, files_max) in FILES_MAX {
-        let files: Vec<&Outline> = outlines
-            .iter()
-            .filter(|file| file.path.starts_with(folder) && !file.is_test_file())
-            .collect();
+    for (folder, files) in by_crate(outlines) {
+        let Some(&(_, files_max)) = FILES_MAX.iter().find(|(crates, _)| matches(crates, folder))
+        else {
+            continue;
+        };
         for &file in &files {
             for item in &file.types {
                 let sliced = Sliced {
@@ -175,7 +180,7 @@ mod tests {
     fn messages(folder: &str, files: &[(&str, &str)], ratchet: &Ratchet) -> Vec<String> {
         let outlines: Vec<_> = files
             .iter()
-            .map(|(name, text)| Outline::of(&format!("{folder}{name}.rs"), text).unwrap())
+            .map(|(name, text)| Outline::of(&format!("{folder}/src/{name}.rs"), text).unwrap())
             .collect();
         check(&outlines, ratchet)
             .iter()
@@ -189,7 +194,7 @@ mod tests {
 
     fn counts_as_method(function: &str) -> bool {
         finds(
-            "crates/core/protocol/src/",
+            "crates/core/protocol",
             &[("a", DECLARED), ("b", METHODS), ("c", function)],
         )
     }
@@ -228,7 +233,7 @@ mod tests {
         let found_with = |count| {
             let mut files = vec![("a", DECLARED)];
             files.resize(count, ("b", METHODS));
-            messages("crates/runtime/network/src/", &files, &ratchet).concat()
+            messages("crates/runtime/network", &files, &ratchet).concat()
         };
         assert_eq!(found_with(5), "");
         assert!(found_with(6).contains("in more than 5 files"));
@@ -249,7 +254,7 @@ mod tests {
 
     #[test]
     fn methods_belong_to_the_nearest_struct_of_their_name() {
-        let folder = "crates/core/protocol/src/";
+        let folder = "crates/core/protocol";
         let mut files = vec![
             ("a", DECLARED),
             ("a/x", METHODS),

@@ -5,7 +5,7 @@
 //! for code, and the bodies of macros are included. The outline is plain data, because the parser's
 //! spans are valid only on the thread that made them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use proc_macro2::{TokenStream, TokenTree};
@@ -126,6 +126,16 @@ impl Outline {
         })
     }
 
+    /// The folder of the file's crate, and the path of its module there. `None` outside `src/`.
+    pub fn module(&self) -> Option<(&str, Vec<&str>)> {
+        let (folder, name) = self.path.split_once("/src/")?;
+        let module = match name.trim_suffix(".rs").trim_suffix("/mod") {
+            "lib" | "main" => Vec::new(),
+            name => name.split('/').collect(),
+        };
+        Some((folder, module))
+    }
+
     /// The lines where the tokens of `pattern` follow one another.
     pub fn lines_with(&self, pattern: &[&str]) -> Vec<usize> {
         let matches = |window: &&[Token]| {
@@ -169,6 +179,17 @@ impl Outline {
             .sum();
         self.lines.saturating_sub(tests)
     }
+}
+
+/// The source files of each crate, by its folder. Test files are left out.
+pub fn by_crate(outlines: &[Outline]) -> BTreeMap<&str, Vec<&Outline>> {
+    let mut crates = BTreeMap::<_, Vec<_>>::new();
+    for file in outlines.iter().filter(|file| !file.is_test_file()) {
+        if let Some((folder, _)) = file.module() {
+            crates.entry(folder).or_default().push(file);
+        }
+    }
+    crates
 }
 
 /// The position of a token: its bytes in the file, and the line where it begins.

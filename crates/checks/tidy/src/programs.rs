@@ -6,7 +6,10 @@
 
 use toml::Value;
 
-use crate::{Finding, manifests::Manifest};
+use crate::{Finding, Outline, manifests::Manifest, pattern::matches};
+
+/// The program that tests the binary. It includes each service's tests of the binary.
+const PROCESSES: &str = "bin/pocketmesh/tests/main.rs";
 
 /// Finds crates with several test programs that their manifests do not name. `paths` are those of
 /// all Rust files.
@@ -41,6 +44,19 @@ pub fn check_left_out(manifests: &[Manifest], ci: &str) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Finds a service's tests of the binary that no program includes. Cargo would ignore them.
+pub fn check_included(outlines: &[Outline]) -> Vec<Finding> {
+    let program = outlines.iter().filter(|file| file.path == PROCESSES);
+    let tokens = Vec::from_iter(program.flat_map(|file| &file.tokens));
+    let message = format!("is never run: include it with `#[path]` in {PROCESSES}");
+    outlines
+        .iter()
+        .filter(|file| matches("crates/services/*/tests/processes/mod.rs", &file.path))
+        .filter(|file| !tokens.iter().any(|token| token.text.contains(&file.path)))
+        .map(|file| Finding::of_file(&file.path, &message))
+        .collect()
 }
 
 /// The `[[test]]` tables of a manifest.
@@ -85,6 +101,17 @@ mod tests {
         };
         assert!(findings("")[0].message.starts_with(r#"["a", "b"]"#));
         assert!(findings("[[test]]\nname = 'b'").is_empty());
+    }
+
+    #[test]
+    fn the_tests_of_a_service_must_be_included() {
+        let path = "crates/services/a/service/tests/processes/mod.rs";
+        let count = |text: &str| {
+            let files = [Outline::of(path, ""), Outline::of(PROCESSES, text)];
+            check_included(&files.map(Result::unwrap)).len()
+        };
+        assert_eq!(count(""), 1);
+        assert_eq!(count(&format!("#[path = \"../../../{path}\"] mod a;")), 0);
     }
 
     #[test]

@@ -3,47 +3,48 @@
 //! The constructors of the API's `Finding` take only declared reasons. But its code is a public
 //! string, so the compiler accepts any code in a struct expression or a comparison.
 
-use crate::{Finding, Outline};
+use crate::{Finding, Outline, pattern::matches_any};
 
-const DECLARATIONS: &str = "crates/runtime/api/src/reason/";
 /// The code that makes or reads the API's findings.
-const USERS: [&str; 4] = [
-    "bin/pocketmesh/src/",
-    "crates/runtime/api/src/",
-    "crates/runtime/node/src/",
-    "crates/services/models/sharing/src/",
+const USERS: &[&str] = &[
+    "bin/pocketmesh/src/*",
+    "crates/runtime/*/src/*",
+    "crates/services/*/service/src/*",
+    "crates/services/models/sharing/src/*",
 ];
+/// Has `declare!`, which alone may call `Reason::declared`.
+const MACRO: &str = "crates/runtime/api/src/reason.rs";
 /// The test that writes specs/reasons.md.
-const PAGE_WRITER: &str = "crates/runtime/node/src/views/reasons/tests.rs";
+const PAGE_WRITER: &str = "bin/pocketmesh/tests/stories/declarations.rs";
 
 /// Finds codes that are free strings, and declarations that nothing uses.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {
     let users: Vec<_> = outlines
         .iter()
-        .filter(|file| USERS.iter().any(|folder| file.path.starts_with(folder)))
-        .filter(|file| !file.is_test_file() || file.path == PAGE_WRITER)
+        .filter(|file| {
+            (matches_any(USERS, &file.path) && !file.is_test_file()) || file.path == PAGE_WRITER
+        })
         .collect();
     let mut findings = Vec::new();
-    for file in users.iter().filter(|file| !file.is_test_file()) {
-        findings.extend(match file.path.strip_prefix(DECLARATIONS) {
-            Some(name) => unused(file, name.trim_end_matches(".rs"), &users),
-            None => undeclared(file),
-        });
+    for file in &users {
+        if !file.lines_with(&["declare", "!"]).is_empty() {
+            findings.extend(unused(file, &users));
+        } else if ![MACRO, PAGE_WRITER].contains(&file.path.as_str()) {
+            findings.extend(undeclared(file));
+        }
     }
     findings
 }
 
 fn undeclared(file: &Outline) -> Vec<Finding> {
     let texts = Vec::from_iter(file.tokens.iter().map(|token| token.text.as_str()));
-    let message = format!(
-        "a reason code as a free string: declare it in {DECLARATIONS}, and use `Reason::finding` \
-         or `Finding::is`"
-    );
+    let message = "a reason code as a free string: put it in a `declare!`, and use \
+                   `Reason::finding` or `Finding::is`";
     (0..texts.len())
         .filter(|&at| is_free_code(&texts[at..]))
         .map(|at| file.tokens[at].line)
         .filter(|&line| !file.is_test_line(line))
-        .map(|line| Finding::at(&file.path, line, &message))
+        .map(|line| Finding::at(&file.path, line, message))
         .collect()
 }
 
@@ -51,6 +52,7 @@ fn undeclared(file: &Outline) -> Vec<Finding> {
 fn is_free_code(tokens: &[&str]) -> bool {
     match tokens {
         ["Finding", "{", "code", ..]
+        | ["Reason", ":", ":", "declared", ..]
         | [".", "code", ".", "as_str" | "starts_with", ..]
         | ["match", "&", "*", _, ".", "code", ..] => true,
         ["code", "=" | "!", "=", value, ..]
@@ -60,10 +62,15 @@ fn is_free_code(tokens: &[&str]) -> bool {
     }
 }
 
-fn unused(file: &Outline, module: &str, users: &[&Outline]) -> Vec<Finding> {
+fn unused(file: &Outline, users: &[&Outline]) -> Vec<Finding> {
+    let (folder, module) = file.module().unwrap_or_default();
+    let module = module.last().copied().unwrap_or_default();
+    // All services give this module the same name, so only a use in its own crate counts.
+    let scope = if module == "reasons" { folder } else { "" };
     let is_used = |name: &str| {
         let path = [module, ":", ":", name];
-        users.iter().any(|user| !user.lines_with(&path).is_empty())
+        let mut users = users.iter().filter(|user| user.path.starts_with(scope));
+        users.any(|user| !user.lines_with(&path).is_empty())
     };
     let mut findings = Vec::new();
     if !is_used("ALL") {
@@ -73,8 +80,8 @@ fn unused(file: &Outline, module: &str, users: &[&Outline]) -> Vec<Finding> {
         );
         findings.push(Finding::of_file(&file.path, message));
     }
-    for [name, next] in file.tokens.array_windows() {
-        if next.text == "=" && !is_used(&name.text) {
+    for [name, next, _, colon] in file.tokens.array_windows() {
+        if next.text == "=" && colon.text == ":" && !is_used(&name.text) {
             let message = format!(
                 "nothing names `{module}::{}`: report it, or delete it",
                 name.text
@@ -102,6 +109,7 @@ mod tests {
             r#"it.code == "new""#,
             r#"it.code != "new""#,
             r#"it.code.starts_with("new")"#,
+            r#"Reason::declared("new", "a", "b")"#,
             "match it.code.as_str() {}",
             "match &*it.code {}",
         ] {
@@ -120,16 +128,17 @@ mod tests {
     #[test]
     fn a_declaration_must_be_used_and_listed() {
         for (body, count) in [
-            ("exit::ALL; exit::OFF", 0),
-            ("exit::ALL; relay::OFF", 1),
-            ("exit::OFF", 1),
+            ("reasons::ALL; reasons::OFF", 0),
+            ("reasons::ALL; relay::OFF", 1),
+            ("reasons::OFF", 1),
         ] {
             let files = [
                 function(
                     "crates/services/exit/service/src/reasons.rs",
                     r#"declare! { OFF = "off": "a", "b"; }"#,
                 ),
-                function("crates/runtime/node/src/a.rs", body),
+                function("crates/services/exit/service/src/a.rs", body),
+                function("crates/services/sites/service/src/a.rs", "reasons::OFF"),
             ];
             assert_eq!(check(&files).len(), count, "{body}");
         }

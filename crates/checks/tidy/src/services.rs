@@ -1,15 +1,30 @@
-//! Services go through the common mechanisms, where the compiler cannot see to that.
+//! Services stay in their folders and go through the common mechanisms, where the compiler cannot
+//! see to that.
 
-use crate::{Finding, Outline};
+use crate::{Finding, Outline, pattern::matches_any};
+
+/// The services' parts of the daemon. The relay and custody are in `node`.
+const DAEMONS: [&str; 2] = [
+    "crates/services/*/service/src/daemon*",
+    "crates/runtime/node/src/services/*",
+];
 
 pub(crate) const SERVICES: &[&str] = &[
-    "crates/services/exit/engine/src/",
-    "crates/services/storage/s3/src/",
-    "crates/services/models/sharing/src/",
-    "crates/services/sites/engine/src/",
-    "crates/services/storage/engine/src/",
-    "crates/services/study/engine/src/",
-    "crates/runtime/node/src/services/",
+    DAEMONS[0],
+    DAEMONS[1],
+    "crates/runtime/host/src/*",
+    "crates/services/exit/engine/src/*",
+    "crates/services/models/sharing/src/*",
+    "crates/services/sites/engine/src/*",
+    "crates/services/storage/engine/src/*",
+    "crates/services/storage/s3/src/*",
+    "crates/services/study/engine/src/*",
+];
+
+/// The crates through which services are plugged in.
+const SHARED: [&str; 7] = ["api", "cli", "home", "host", "jobs", "local", "node"];
+const NAMES: [&str; 8] = [
+    "chain", "exit", "models", "sharing", "sites", "storage", "studies", "study",
 ];
 
 /// A way around a common mechanism.
@@ -17,8 +32,6 @@ struct Bypass {
     /// Each is a row of tokens, with spaces between them.
     patterns: &'static [&'static str],
     folders: &'static [&'static str],
-    /// The file that is the mechanism.
-    except: &'static str,
     remedy: &'static str,
 }
 
@@ -26,19 +39,19 @@ const BYPASSES: &[Bypass] = &[
     Bypass {
         patterns: &["fs : : rename", ". persist (", ". persist_noclobber ("],
         folders: SERVICES,
-        except: "crates/runtime/io/src/atomic_file.rs",
         remedy: "this may not outlast a power cut: use `pocketmesh_io::atomic_file`",
     },
     Bypass {
         patterns: &["network . open (", "network ( ) . open ("],
-        folders: &["crates/runtime/node/src/"],
-        except: "crates/runtime/host/src/admission.rs",
+        folders: &[
+            "crates/runtime/node/src/*",
+            "crates/services/*/service/src/*",
+        ],
         remedy: "this stream ignores the deny list: open it through the `Directory` or the `Gate`",
     },
     Bypass {
         patterns: &["Home"],
-        folders: &["crates/runtime/node/src/services/"],
-        except: "crates/runtime/host/src/context.rs",
+        folders: &DAEMONS,
         remedy: "a service gets paths only from its entries: use `Context::path`",
     },
 ];
@@ -51,13 +64,22 @@ pub fn check(outlines: &[Outline]) -> Vec<Finding> {
         .collect()
 }
 
+/// Finds modules of the shared crates that are named after a service.
+pub fn check_names(outlines: &[Outline]) -> Vec<Finding> {
+    let message = "is named after a service: move it into that service's folder";
+    let is_named = |file: &&Outline| {
+        file.module().is_some_and(|(folder, module)| {
+            SHARED.contains(&folder.trim_prefix("crates/runtime/"))
+                && module.iter().any(|name| NAMES.contains(name))
+        })
+    };
+    let named = outlines.iter().filter(is_named);
+    Vec::from_iter(named.map(|file| Finding::of_file(&file.path, message)))
+}
+
 impl Bypass {
     fn find(&self, file: &Outline) -> Vec<Finding> {
-        let is_covered = self
-            .folders
-            .iter()
-            .any(|folder| file.path.starts_with(folder));
-        if !is_covered || file.path == self.except {
+        if !matches_any(self.folders, &file.path) {
             return Vec::new();
         }
         self.patterns
@@ -88,7 +110,14 @@ mod tests {
                 1,
                 "{call}"
             );
-            assert_eq!(count("crates/runtime/host/src/admission.rs"), 0, "{call}");
+            assert_eq!(count("crates/runtime/io/src/a.rs"), 0, "{call}");
         }
+    }
+
+    #[test]
+    fn a_shared_crate_has_no_module_of_a_service() {
+        let count = |path| check_names(&[Outline::of(path, "").unwrap()]).len();
+        assert_eq!(count("crates/runtime/api/src/reason/exit.rs"), 1);
+        assert_eq!(count("crates/core/wire/src/message/exit.rs"), 0);
     }
 }

@@ -93,6 +93,11 @@ fn services_use_the_common_mechanisms() {
 }
 
 #[test]
+fn shared_crates_have_no_module_of_a_service() {
+    assert_tidy(&services::check_names(&WORKSPACE.outlines));
+}
+
+#[test]
 fn every_reason_code_is_declared() {
     assert_tidy(&reasons::check(&WORKSPACE.outlines));
 }
@@ -116,6 +121,7 @@ fn pure_crates_use_only_pure_libraries() {
 fn ci_runs_the_programs_that_cargo_test_leaves_out() {
     let ci = include_str!("../../../../.ci/run");
     assert_tidy(&programs::check_left_out(&WORKSPACE.manifests, ci));
+    assert_tidy(&programs::check_included(&WORKSPACE.outlines));
 }
 
 #[test]

@@ -1,5 +1,7 @@
-//! The layout of the repository: the top level has only its known entries, and every page of
-//! `specs/protocol/` describes a module.
+//! The layout of the repository: the top level has only its known entries, every page of
+//! `specs/protocol/` describes a module, and ARCHITECTURE.md stays short.
+
+use std::collections::BTreeSet;
 
 use crate::Finding;
 
@@ -26,6 +28,10 @@ const TOP_LEVEL: [&str; 16] = [
 const SIMULATIONS: &str = "simulations";
 /// The pages that concern all modules.
 const COMMON_PAGES: [&str; 1] = ["security"];
+/// The page that lists the others.
+pub const INDEX: &str = "specs/protocol/README.md";
+/// The length of ARCHITECTURE.md, as `wc` counts it. A newcomer reads that in a quarter of an hour.
+const WORDS_MAX: usize = 2500;
 
 /// Finds entries that do not belong at the top level.
 pub fn check_top_level<'a>(entries: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
@@ -41,70 +47,47 @@ pub fn check_top_level<'a>(entries: impl IntoIterator<Item = &'a str>) -> Vec<Fi
         .collect()
 }
 
-/// Finds pages of `specs/protocol/` that are not named after a module or crate, pages that
-/// ARCHITECTURE.md does not link, and its links to missing pages.
+/// Finds an ARCHITECTURE.md that is too long.
+pub fn check_length(architecture: &str) -> Option<Finding> {
+    let words = architecture.split_whitespace().count();
+    let message =
+        format!("has {words} words, but the budget is {WORDS_MAX}: move details to specs");
+    (words > WORDS_MAX).then(|| Finding::of_file("ARCHITECTURE.md", message))
+}
+
+/// Finds pages of `specs/protocol/` that are not named after a module or crate, pages that the
+/// [`INDEX`] does not link, and its links to missing pages.
 ///
 /// `pages` and `sources` are relative to the root of the repository.
 pub fn check_pages<'a>(
     pages: &[String],
     sources: impl IntoIterator<Item = &'a str>,
-    architecture: &str,
+    index: &str,
 ) -> Vec<Finding> {
-    let modules: Vec<_> = sources.into_iter().flat_map(modules_of).collect();
+    let sources = sources.into_iter().filter(|path| path.contains("/src/"));
+    let modules = Vec::from_iter(sources.flat_map(|path| path.split(['/', '.'])));
+    let links = index.split(['(', ')', '#']);
+    let links = links.filter_map(|link| link.strip_suffix(".md"));
+    let mut linked = BTreeSet::from_iter(links.filter(|link| !link.contains(['/', ' '])));
     let mut findings = Vec::new();
-    for page in pages {
-        let name = page_name(page);
+    for page in pages.iter().filter(|page| *page != INDEX) {
+        let name = page.trim_prefix("specs/protocol/").trim_suffix(".md");
         if !COMMON_PAGES.contains(&name) && !modules.contains(&name.replace('-', "_").as_str()) {
             let message = format!(
                 "describes no module: name the page after a module or crate, since `{name}` is none"
             );
             findings.push(Finding::of_file(page, message));
         }
-        if !architecture.contains(page.as_str()) {
-            findings.push(Finding::of_file(
-                page,
-                "is missing from the list of specifications in ARCHITECTURE.md: link it there",
-            ));
+        if !linked.remove(name) {
+            let message = format!("is missing from {INDEX}: link it there");
+            findings.push(Finding::of_file(page, message));
         }
     }
-    findings.extend(broken_links(pages, architecture));
+    for name in linked {
+        let message = format!("links to {name}.md, which does not exist: remove the link");
+        findings.push(Finding::of_file(INDEX, message));
+    }
     findings
-}
-
-fn broken_links<'a>(
-    pages: &'a [String],
-    architecture: &'a str,
-) -> impl Iterator<Item = Finding> + 'a {
-    let numbered = architecture.lines().enumerate();
-    let links =
-        numbered.flat_map(|(at, line)| line.split(['(', ')', ' ']).map(move |word| (at + 1, word)));
-    let broken = links.filter(|(_, word)| {
-        let name = word.strip_prefix("specs/protocol/").unwrap_or_default();
-        let is_page = name.ends_with(".md") && !name.contains('/');
-        is_page && pages.iter().all(|page| page != word)
-    });
-    broken.map(|(line, word)| {
-        Finding::at(
-            "ARCHITECTURE.md",
-            line,
-            format!("links to {word}, which does not exist: write the page or remove the link"),
-        )
-    })
-}
-
-fn page_name(page: &str) -> &str {
-    let file = page.rsplit('/').next().unwrap_or(page);
-    file.trim_suffix(".md")
-}
-
-/// The names of modules in the path of a source file: its crate, its folders and the file itself.
-fn modules_of(source: &str) -> Vec<&str> {
-    let Some((crate_path, module_path)) = source.split_once("/src/") else {
-        return Vec::new();
-    };
-    let crate_name = crate_path.rsplit('/').next();
-    let modules = module_path.split('/').map(|part| part.trim_suffix(".rs"));
-    crate_name.into_iter().chain(modules).collect()
 }
 
 #[cfg(test)]
@@ -123,46 +106,28 @@ mod tests {
         );
     }
 
-    fn found(page: &str, architecture: &str) -> usize {
-        let sources = [
-            "crates/core/protocol/src/compute/auction.rs",
-            "crates/core/protocol/src/compute/verification/replicas.rs",
-        ];
-        check_pages(&[page.to_owned()], sources, architecture).len()
+    fn found(name: &str, index: &str) -> usize {
+        let sources = ["crates/services/exit/engine/src/proxy/socks.rs"];
+        check_pages(&[format!("specs/protocol/{name}.md")], sources, index).len()
     }
 
     #[test]
     fn a_page_is_named_after_a_module_or_a_crate() {
-        for page in [
-            "specs/protocol/auction.md",
-            "specs/protocol/verification.md",
-            "specs/protocol/replicas.md",
-            "specs/protocol/protocol.md",
-        ] {
-            assert_eq!(found(page, page), 0, "{page}");
+        for (name, count) in [("exit", 0), ("proxy", 0), ("socks", 0), ("exits", 1)] {
+            assert_eq!(found(name, &format!("[a]({name}.md)")), count, "{name}");
         }
-        assert_eq!(
-            found("specs/protocol/auctions.md", "specs/protocol/auctions.md"),
-            1
-        );
     }
 
     #[test]
-    fn a_link_to_a_missing_page_is_found() {
-        let found = check_pages(
-            &[],
-            [],
-            "The specs:\n[offers](specs/protocol/offers.md), [vectors](specs/vectors).",
-        );
-        assert_eq!(found.len(), 1);
-        assert_eq!(
-            (found[0].path.as_str(), found[0].line),
-            ("ARCHITECTURE.md", Some(2))
-        );
+    fn the_index_links_all_pages_and_no_missing_one() {
+        assert_eq!(found("exit", "nothing about it"), 1);
+        assert_eq!(found("exit", "[a](exit.md), [b](offers.md)"), 1);
+        assert_eq!(found("exit", "[a](exit.md), [b](../reasons.md)"), 0);
     }
 
     #[test]
-    fn a_page_that_is_not_linked_is_found() {
-        assert_eq!(found("specs/protocol/auction.md", "nothing about it"), 1);
+    fn a_long_architecture_is_found() {
+        assert!(check_length(&"word ".repeat(WORDS_MAX)).is_none());
+        assert!(check_length(&"word ".repeat(WORDS_MAX + 1)).is_some());
     }
 }

@@ -39,8 +39,6 @@ pub struct Workspace {
     pub top_level: BTreeSet<String>,
     /// The pages in `specs/`, relative to the root.
     pub pages: Vec<String>,
-    /// The text of ARCHITECTURE.md.
-    pub architecture: String,
 }
 
 /// The Cargo that runs this process, or else the one on the path.
@@ -106,9 +104,16 @@ impl Workspace {
             ratchet: Ratchet::parse(&read(&root.join(ratchet::PATH))?)?,
             top_level: top_level(&root)?,
             pages: pages(&root)?,
-            architecture: read(&root.join("ARCHITECTURE.md"))?,
             root,
         })
+    }
+
+    /// The text of the file at `path`, relative to the root.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn text(&self, path: &str) -> Result<String, ReadError> {
+        read(&self.root.join(path))
     }
 
     /// The packages that plain commands compile, with their features: first for the build alone,

@@ -171,11 +171,14 @@ fn every_page_of_specs_describes_a_module_and_is_linked() {
         .outlines
         .iter()
         .map(|outline| outline.path.as_str());
-    assert_tidy(&layout::check_pages(
-        &WORKSPACE.pages,
-        sources,
-        &WORKSPACE.architecture,
-    ));
+    let index = WORKSPACE.text(layout::INDEX).unwrap();
+    assert_tidy(&layout::check_pages(&WORKSPACE.pages, sources, &index));
+}
+
+#[test]
+fn the_architecture_is_short() {
+    let text = WORKSPACE.text("ARCHITECTURE.md").unwrap();
+    assert_tidy(layout::check_length(&text).as_slice());
 }
 
 #[test]

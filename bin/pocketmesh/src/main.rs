@@ -5,12 +5,14 @@
 //! local meshes. They also use `node` to write keys, settings and grants into the data folder.
 //! Every failure is one line on standard error and one of six exit codes.
 //!
-//! A module imports only from the rows below its own. `tidy` refuses a circle.
+//! A module imports only from the rows below its own. `tidy` reads the table, and checks that.
 //!
 //! | module | contents |
 //! | --- | --- |
 //! | `commands` | what each command does |
-//! | `peers`, `device`, `system` | local meshes; how others reach this device; the start at boot |
+//! | `peers` | local meshes |
+//! | `device` | how others reach this device |
+//! | `system` | the start at boot |
 //! | `cli` | the arguments, their help, and errors in them |
 //! | `services` | the one list of services |
 

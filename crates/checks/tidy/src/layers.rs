@@ -1,26 +1,23 @@
-//! The modules of `node` point one way. The table at the top of its `lib.rs` gives their order.
-//!
-//! The `settings.rs` of a service is below all of them: any module may import it, and it imports
-//! none.
+//! The modules of `node` and of the binary point one way. A table at the top of each crate's root
+//! gives their order.
 
-use crate::{Finding, Outline, outline::Token};
+use crate::imports::{Import, imports};
+use crate::{Finding, Outline, outline::by_crate};
 
-const SOURCES: &str = "crates/runtime/node/src/";
+const CRATES: [&str; 2] = ["crates/runtime/node", "bin/pocketmesh"];
 
 /// Finds imports that point upwards, and modules that the table lacks.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {
-    let root = outlines
-        .iter()
-        .find(|file| file.path == format!("{SOURCES}lib.rs"));
-    let order = root.map(table).unwrap_or_default();
+    let crates = by_crate(outlines);
     let mut findings = Vec::new();
-    for file in outlines.iter().filter(|file| !file.is_test_file()) {
-        let name = file
-            .path
-            .strip_prefix(SOURCES)
-            .and_then(|name| name.strip_suffix(".rs"));
-        if let Some(name) = name.filter(|&name| name != "lib") {
-            findings.extend(check_file(file, &Vec::from_iter(name.split('/')), &order));
+    for files in CRATES.iter().filter_map(|folder| crates.get(folder)) {
+        let (roots, others): (Vec<_>, Vec<_>) = files
+            .iter()
+            .filter_map(|file| Some((file, file.module()?.1)))
+            .partition(|(_, module)| module.is_empty());
+        let order = Vec::from_iter(roots.iter().flat_map(|(root, _)| table(root)));
+        for (file, module) in others {
+            findings.extend(check_file(file, &module, &order));
         }
     }
     findings
@@ -39,19 +36,17 @@ fn table(root: &Outline) -> Vec<&str> {
 fn check_file(file: &Outline, module: &[&str], order: &[&str]) -> Vec<Finding> {
     let Some(place) = order.iter().position(|name| *name == module[0]) else {
         let message = format!(
-            "`{}` has no layer: add it to the table in {SOURCES}lib.rs",
+            "`{}` has no layer: add it to the table at the top of the crate",
             module[0]
         );
         return vec![Finding::of_file(&file.path, message)];
     };
-    let below = if is_settings(module) {
-        &[]
-    } else {
-        &order[place..]
-    };
     let mut findings = Vec::new();
-    for (line, path) in imports(file, module) {
-        if !is_settings(&path) && path.first().is_some_and(|top| !below.contains(top)) {
+    for Import { line, path, .. } in imports(file, module) {
+        if path
+            .first()
+            .is_some_and(|top| !order[place..].contains(top))
+        {
             let message = format!(
                 "`{}` is not below this file: move what both need down, or pass it in",
                 path.join("::")
@@ -62,59 +57,6 @@ fn check_file(file: &Outline, module: &[&str], order: &[&str]) -> Vec<Finding> {
     findings
 }
 
-fn is_settings(path: &[&str]) -> bool {
-    matches!(path, ["services", _, "settings", ..])
-}
-
-/// The paths that begin with `crate` or `super`, as seen from the crate's root, with their lines.
-pub(crate) fn imports<'a>(file: &'a Outline, module: &[&'a str]) -> Vec<(usize, Vec<&'a str>)> {
-    let mut imports = Vec::new();
-    let mut rest = file.tokens.as_slice();
-    while let [first, second, ..] = rest {
-        let is_start = matches!(first.text.as_str(), "crate" | "super") && second.text == ":";
-        if is_start && !file.is_test_line(first.line) {
-            let paths = read_tree(&mut rest, module.to_vec());
-            imports.extend(paths.into_iter().map(|path| (first.line, path)));
-        } else {
-            rest = &rest[1..];
-        }
-    }
-    imports
-}
-
-/// Reads `a::b` or `a::{b, c::d}` from the front of `rest`, and returns each leaf below `path`.
-fn read_tree<'a>(rest: &mut &'a [Token], mut path: Vec<&'a str>) -> Vec<Vec<&'a str>> {
-    while let Some(token) = rest.split_off_first() {
-        match token.text.as_str() {
-            "{" => return read_group(rest, &path),
-            "crate" => path.clear(),
-            "super" => path.truncate(path.len().saturating_sub(1)),
-            name => path.push(name),
-        }
-        if !(skip(rest, ":") && skip(rest, ":")) {
-            break;
-        }
-    }
-    vec![path]
-}
-
-fn read_group<'a>(rest: &mut &'a [Token], path: &[&'a str]) -> Vec<Vec<&'a str>> {
-    let mut leaves = Vec::new();
-    while !rest.is_empty() && !skip(rest, "}") {
-        leaves.extend(read_tree(rest, path.to_vec()));
-        if skip(rest, "as") {
-            rest.split_off_first();
-        }
-        skip(rest, ",");
-    }
-    leaves
-}
-
-/// Takes the next token if it is `text`.
-fn skip(rest: &mut &[Token], text: &str) -> bool {
-    rest.first().is_some_and(|token| token.text == text) && rest.split_off_first().is_some()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,7 +64,8 @@ mod tests {
     const ROOT: &str = "//! | `driver` | a |\n//! | `services` | b |\n//! | `home` | c |\n";
 
     fn count(name: &str, text: &str) -> usize {
-        let outline = |name, text| Outline::of(&format!("{SOURCES}{name}.rs"), text).unwrap();
+        let outline =
+            |name, text| Outline::of(&format!("{}/src/{name}.rs", CRATES[0]), text).unwrap();
         check(&[outline("lib", ROOT), outline(name, text)]).len()
     }
 
@@ -143,16 +86,6 @@ mod tests {
     fn imports_of_the_same_module_and_of_lower_ones_pass() {
         let text = "use super::Context; pub(crate) use crate::{home::driver, services::A};";
         assert_eq!(count("services/exit", text), 0);
-    }
-
-    #[test]
-    fn settings_are_below_everything() {
-        assert_eq!(
-            count("home", "use crate::services::exit::settings::Exit;"),
-            0
-        );
-        assert_eq!(count("home", "use crate::services::exit::Exits;"), 1);
-        assert_eq!(count("services/exit/settings", "use super::Exits;"), 1);
     }
 
     #[test]

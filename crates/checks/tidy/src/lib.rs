@@ -8,11 +8,13 @@
 
 pub mod arrows;
 pub mod bans;
-pub mod binary;
 pub mod budgets;
+pub mod circles;
 pub mod errors;
 pub mod features;
 pub mod finding;
+pub mod heaps;
+mod imports;
 pub mod layers;
 pub mod layout;
 pub mod machines;

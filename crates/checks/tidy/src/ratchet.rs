@@ -1,5 +1,5 @@
-//! Exceptions from the budgets for lines and for the files of a type. They may shrink, but never
-//! grow.
+//! Exceptions from the budgets for lines and for the files of a type, and from the rule against
+//! circles. They may shrink, but never grow.
 
 use serde::Deserialize;
 
@@ -10,6 +10,9 @@ pub const PATH: &str = "crates/checks/tidy/ratchet.toml";
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ratchet {
+    /// The folders of the crates whose files may import each other in a circle.
+    #[serde(default)]
+    pub circles: Vec<String>,
     #[serde(default, rename = "exception")]
     pub exceptions: Vec<Exception>,
     #[serde(default, rename = "spread")]
@@ -46,7 +49,7 @@ pub struct Spread {
 
 /// The file with the exceptions cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("{PATH} must list `[[exception]]` and `[[spread]]` as its first lines show: {0}")]
+#[error("{PATH} must list `circles`, `[[exception]]` and `[[spread]]` as its comments show: {0}")]
 pub struct RatchetError(#[from] toml::de::Error);
 
 impl Ratchet {

@@ -3,9 +3,10 @@
 use pocketmesh_tidy::{
     Finding, Outline, Workspace,
     arrows::{self, Dependency, Use},
-    bans, binary, budgets, errors, features,
+    bans, budgets, circles, errors, features,
     finding::report,
-    layers, layout, machines, manifests, openings, programs, purity, reasons, services, wording,
+    heaps, layers, layout, machines, manifests, openings, programs, purity, reasons, services,
+    wording,
     workspace::cargo,
 };
 use std::io::Write;
@@ -62,29 +63,28 @@ fn a_forbidden_import_in_the_real_packages_would_be_found() {
 }
 
 #[test]
-fn modules_of_node_point_one_way() {
+fn modules_of_node_and_of_the_binary_point_one_way() {
     assert_tidy(&layers::check(&WORKSPACE.outlines));
 }
 
 #[test]
-fn the_binary_has_no_circle_and_no_heap() {
-    assert_tidy(&binary::check(&WORKSPACE.outlines));
+fn shared_modules_form_no_heap() {
+    assert_tidy(&heaps::check(&WORKSPACE.outlines));
+}
+
+#[test]
+fn files_import_each_other_in_no_circle() {
+    assert_tidy(&circles::check(&WORKSPACE.outlines, &WORKSPACE.ratchet));
 }
 
 /// Shows that the rule sees the real files: an import that closes a circle is found.
 #[test]
 fn a_circle_in_the_real_binary_would_be_found() {
-    for (module, import) in [
-        ("job/sources/planted", "use crate::job::script::Script;"),
-        ("format/planted", "use crate::context::Context;"),
-    ] {
-        let path = format!("bin/pocketmesh/src/{module}.rs");
-        let all = WORKSPACE.outlines.iter();
-        let mut outlines = Vec::from_iter(all.filter(|it| it.path.starts_with("bin/")).cloned());
-        outlines.push(Outline::of(&path, import).expect("valid Rust"));
-        let findings = binary::check(&outlines);
-        assert!(findings.iter().any(|it| it.path == path), "{module}");
-    }
+    let path = "bin/pocketmesh/src/commands/demo.rs";
+    let mut outlines = WORKSPACE.outlines.clone();
+    outlines.push(Outline::of(path, "use super::dispatch;").unwrap());
+    let findings = circles::check(&outlines, &WORKSPACE.ratchet);
+    assert!(findings.iter().any(|finding| finding.path == path));
 }
 
 #[test]

@@ -6,16 +6,17 @@
 
 mod animation;
 mod picture;
+mod round;
 mod story;
 mod timeline;
 
 use super::receipts;
-use crate::cli::Demo;
-use crate::peers::mesh::{Child, Mesh, Plan};
-use futures::TryStreamExt;
-use pocketmesh_api::{
-    Builtin, Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted,
+use crate::{
+    cli::Demo,
+    peers::mesh::{Child, Mesh, Plan},
 };
+use futures::TryStreamExt;
+use pocketmesh_api::{Builtin, Client, Input, Limits, ResultScope, SubmitJob, Submitted};
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_bench::mandelbrot::{self, HEIGHT, TILES, WIDTH};
 use pocketmesh_cli::{
@@ -28,13 +29,12 @@ use pocketmesh_io::{Spawned, spawn_blocking};
 use pocketmesh_jobs::run::{progress::Progress, state_text};
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};
 use pocketmesh_types::{Auditors, PeerId, Policy, Target};
+use round::{Replay, Round};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use timeline::Timeline;
+use story::{ANIMATION, PICTURE};
+use timeline::{REQUESTER, Timeline};
 
-/// The files that the demo writes.
-const PICTURE: &str = "mandelbrot.png";
-const ANIMATION: &str = "mandelbrot-mesh.png";
 /// Peers on one machine connect within seconds, or not at all.
 const MEET_WITHIN: Duration = Duration::from_secs(30);
 /// In a large mesh, peers stop looking for neighbours at about this number.
@@ -45,9 +45,6 @@ const ROUNDS_MAX: usize = 12;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// How long the daemon may take to write its proofs.
 const PROOFS_WITHIN: Duration = Duration::from_secs(10);
-/// The peer that submits the job. Peer 0 introduces the others, and the last ones are the
-/// saboteurs.
-const REQUESTER: usize = 1;
 
 /// Runs the demo. It fails if the picture is wrong, a saboteur got away, or an honest peer was
 /// blamed.
@@ -84,13 +81,6 @@ pub async fn run(context: &Context, args: Demo) -> Outcome {
     ended
 }
 
-/// A proof of fraud, replayed in this process.
-pub struct Replay {
-    /// The worker that it accuses.
-    pub worker: PeerId,
-    pub holds: bool,
-}
-
 type Native = Spawned<(Vec<u16>, Duration)>;
 
 async fn demonstrate(context: &Context, mesh: &Mesh, native: Native, out: &Path) -> Outcome {
@@ -117,15 +107,6 @@ async fn demonstrate(context: &Context, mesh: &Mesh, native: Native, out: &Path)
     context.note(story::figures(shown, alone));
     context.note(story::files(identical, out));
     conclude(identical, all_caught(mesh.peers(), &rounds), &proofs)
-}
-
-/// One run of the job.
-pub struct Round {
-    detail: JobDetail,
-    /// From the submission to the end.
-    took: Duration,
-    timeline: Timeline,
-    pixels: Vec<u16>,
 }
 
 async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {

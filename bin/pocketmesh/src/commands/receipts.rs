@@ -1,36 +1,22 @@
 //! `receipts`: what was paid for jobs, the receipts of single results, and proofs of fraud.
 
+mod files;
 mod paid;
 mod task;
 
 use crate::cli::{Receipts, Replay};
+pub use files::read;
+use files::{sandbox, supplied};
 use pocketmesh_cli::{
     context::Context,
     format::table::{self, Table},
     outcome::{Error, Exit, Outcome},
     output,
-    system::whole_file,
 };
-use pocketmesh_home::{Home, Sandbox, SandboxExecutor};
+use pocketmesh_home::Home;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
-use pocketmesh_text::Limit;
-use pocketmesh_types::{JobId, limits::SHARED_FILE_BYTES_MAX};
+use pocketmesh_node::proofs::{self, Evidence, ProofStore, Verdict};
 use serde_json::{Value, json};
-use std::fs::File;
-use std::io::Write;
-use std::path::Path;
-
-const EVIDENCE: Limit = Limit {
-    bytes: PROOF_BYTES_MAX as u64,
-    of: "a proof or the receipt of a task",
-    remedy: "name the file that a daemon wrote",
-};
-const SUPPLIED: Limit = Limit {
-    bytes: SHARED_FILE_BYTES_MAX,
-    of: "a file that a task reads",
-    remedy: "name the files of the job after --with",
-};
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
@@ -52,44 +38,6 @@ pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
         Receipts::ListFraud => list_fraud(&context),
     };
     spawn_blocking(run).await.map_err(Error::failed)?
-}
-
-/// Reads a proof and checks that it is intact.
-pub fn read(path: &Path) -> Result<Evidence, Error> {
-    let bytes = whole_file::read("the proof", path, EVIDENCE)?;
-    proofs::read(&bytes).map_err(|error| Error::usage(format!("{}: {error}", path.display())))
-}
-
-/// Reads the files of `--with`.
-fn supplied(args: &Replay) -> Result<Vec<Vec<u8>>, Error> {
-    args.with
-        .iter()
-        .map(|path| whole_file::read("the file", path, SUPPLIED))
-        .collect()
-}
-
-fn sandbox(args: &Replay) -> Sandbox {
-    let mut sandbox = Sandbox::default();
-    if args.in_process {
-        sandbox.executor = SandboxExecutor::InProcess;
-    }
-    sandbox
-}
-
-/// Writes a new file about a job, and names the command that checks it.
-fn export(context: &Context, job: JobId, bytes: &[u8], path: &Path, command: &str) -> Outcome {
-    File::create_new(path)
-        .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
-        .map_err(|error| Error::failed(format!("cannot write {}: {error}", path.display())))?;
-    if context.json {
-        output::json(&json!({ "file": path, "job": job, "bytes": bytes.len() }))?;
-    } else {
-        context.note(format!(
-            "wrote {}: check it with `pocketmesh receipts {command}`, on any machine",
-            path.display()
-        ));
-    }
-    Ok(Exit::Complete)
 }
 
 fn verify_fraud(context: &Context, args: &Replay) -> Outcome {

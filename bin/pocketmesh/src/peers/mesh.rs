@@ -11,7 +11,7 @@ mod child;
 mod opening;
 
 pub use books::Books;
-pub use child::Child;
+pub use child::{Child, NETWORK};
 pub use opening::Opening;
 
 use crate::cli::Cheats;
@@ -27,8 +27,6 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-/// A network of its own, so that no other peer joins by accident.
-pub const NETWORK: &str = "testnet";
 /// How often children and connections are checked.
 const POLL: Duration = Duration::from_millis(100);
 /// How many executions a sleeper does honestly: few enough that it starts to cheat in a small job.

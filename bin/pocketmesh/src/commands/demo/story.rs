@@ -1,6 +1,7 @@
 //! What the demo prints: few lines, of at most 80 columns.
 
-use super::{ANIMATION, PICTURE, REQUESTER, Replay, Round};
+use super::round::{Replay, Round};
+use super::timeline::REQUESTER;
 use crate::peers::mesh::{Books, Child, Mesh};
 use pocketmesh_api::{CheckedBy, WorkerRow};
 use pocketmesh_bench::mandelbrot::TILES;
@@ -16,6 +17,10 @@ use serde_json::json;
 use std::path::Path;
 use std::thread::available_parallelism;
 use std::time::Duration;
+
+/// The files that the demo writes.
+pub(super) const PICTURE: &str = "mandelbrot.png";
+pub(super) const ANIMATION: &str = "mandelbrot-mesh.png";
 
 /// Says how fast the peers found each other.
 pub fn connected(took: Duration) -> String {

@@ -1,10 +1,13 @@
 //! Who delivered which tile, and when, as the requester's daemon tells it while the job runs.
 
-use super::REQUESTER;
 use pocketmesh_api::{JobDetail, WorkerState};
 use pocketmesh_bench::mandelbrot::TILES;
 use pocketmesh_types::PeerId;
 use std::time::Duration;
+
+/// The peer that submits the job. Peer 0 introduces the others, and the last ones are the
+/// saboteurs.
+pub(super) const REQUESTER: usize = 1;
 
 /// The state of a tile. Peers are named by their index in the mesh.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

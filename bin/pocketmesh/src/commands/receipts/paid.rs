@@ -1,5 +1,6 @@
 //! `receipts list`, `verify` and `export`: what was paid for jobs.
 
+use super::files;
 use pocketmesh_cli::{
     context::Context,
     format::{
@@ -113,7 +114,7 @@ fn text(account: &PaymentSummary) -> String {
 pub fn export(context: &Context, job: &str, path: &Path) -> Outcome {
     let job = job.parse().or_else(|_| find_job(context, job))?;
     let bytes = receipts::gather(&context.home()?, job).map_err(Error::failed)?;
-    super::export(context, job, &bytes, path, "verify")
+    files::export(context, job, &bytes, path, "verify")
 }
 
 /// Finds the one job with payments whose id begins with `prefix`.

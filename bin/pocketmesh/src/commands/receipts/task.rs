@@ -1,7 +1,7 @@
 //! `receipts export --task` and `receipts replay`: one result, which anybody can compute again.
 
-use crate::cli::Replay;
-use crate::commands::exec::repeat;
+use super::files;
+use crate::{cli::Replay, commands::exec::repeat};
 use futures::TryStreamExt;
 use pocketmesh_api::sharing::{AnswerOf, GET_ANSWER_RECEIPT};
 use pocketmesh_cli::{
@@ -20,13 +20,13 @@ pub async fn export(context: &Context, job: &str, number: u64, path: &Path) -> O
         Ok(found) => found,
         Err(error) => {
             let receipt = of_shared_model(context, job, number).await.ok_or(error)?;
-            return super::export(context, receipt.job_id(), &receipt.encode(), path, "replay");
+            return files::export(context, receipt.job_id(), &receipt.encode(), path, "replay");
         }
     };
     let outcome =
         outcome.ok_or_else(|| Error::failed(format!("task {number} has no final result")))?;
     let receipt = TaskReceipt::new(task, outcome).map_err(Error::failed)?;
-    super::export(context, receipt.job_id(), &receipt.encode(), path, "replay")
+    files::export(context, receipt.job_id(), &receipt.encode(), path, "replay")
 }
 
 async fn of_shared_model(context: &Context, job: &str, line: u64) -> Option<TaskReceipt> {
@@ -41,14 +41,14 @@ async fn of_shared_model(context: &Context, job: &str, line: u64) -> Option<Task
 /// Runs the task of a receipt, and compares the outcomes.
 pub fn replay(context: &Context, args: &Replay) -> Outcome {
     let bytes =
-        pocketmesh_cli::system::whole_file::read("the receipt", &args.file, super::EVIDENCE)?;
+        pocketmesh_cli::system::whole_file::read("the receipt", &args.file, files::EVIDENCE)?;
     let receipt = TaskReceipt::decode(&bytes).ok_or_else(|| {
         Error::usage(format!(
             "{} is not the receipt of a task: write one with `pocketmesh receipts export --task`",
             args.file.display()
         ))
     })?;
-    let ran = receipt.replay(super::supplied(args)?, super::sandbox(args));
+    let ran = receipt.replay(files::supplied(args)?, files::sandbox(args));
     let stated = receipt.outcome;
     let (verdict, exit, reason) = match &ran {
         Ok(ran) if ran.outcome == stated => (

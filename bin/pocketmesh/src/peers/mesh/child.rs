@@ -1,6 +1,6 @@
 //! One peer of a local mesh: a child process that runs a daemon.
 
-use super::{NETWORK, Opening};
+use super::Opening;
 use pocketmesh_api::Client;
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::{Home, InitOptions};
@@ -15,6 +15,9 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
+
+/// A network of its own, so that no other peer joins by accident.
+pub const NETWORK: &str = "testnet";
 
 /// A daemon that takes longer than this to listen has a fault.
 const READY_WITHIN: Duration = Duration::from_secs(60);

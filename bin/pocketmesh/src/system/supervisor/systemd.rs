@@ -1,6 +1,6 @@
 //! A user's unit of systemd. Source: systemd.service(5), systemd.syntax(7), loginctl(1).
 
-use super::{Launch, Supervisor, remove, run, write};
+use super::entry::{Launch, Supervisor, remove, run, write};
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::base_folder;
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 //!
 //! Source: runsv(8), runsvdir(8), sv(8), and the scripts of that package.
 
-use super::{Launch, Supervisor, remove, run, write};
+use super::entry::{Launch, Supervisor, remove, run, write};
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_types::text::quoted;
 use std::env;

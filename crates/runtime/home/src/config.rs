@@ -2,11 +2,9 @@
 //! is also the manual.
 
 use crate::{
-    NameError, Size, Span, Supported,
+    NameError, Supported,
     address::{self, AddressError},
-    device_name,
-    grants::Kind,
-    services,
+    device_name, services,
     settings::{PeerList, Settings, Table},
 };
 use pocketmesh_api::builtin::versions_of;
@@ -16,12 +14,14 @@ use pocketmesh_network::check_network_name;
 use pocketmesh_protocol::{
     Terms,
     admission::{Admission, List},
+    grants::Kind,
 };
 use pocketmesh_text::{Limit, expand_home, lookalike};
 use pocketmesh_types::{
     NativeNeeds, PeerId, PerGib, Price, limits,
-    native::Resources,
-    native::{InvalidNative, check_names},
+    native::{InvalidNative, Resources, check_names},
+    size::Size,
+    span::Span,
     text::excerpt,
 };
 use serde::Deserialize;

@@ -3,10 +3,9 @@
 use crate::{
     Config, ConfigError, KeyError, config, layout,
     services::{self, Missing},
-    word,
 };
 use pocketmesh_text::Problem;
-use pocketmesh_types::text::excerpt;
+use pocketmesh_types::text::{excerpt, quoted};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -224,6 +223,11 @@ impl Folder<'_> {
             _ => OpenError::Text(error),
         })
     }
+}
+
+/// A path as a word of a command that people can copy.
+fn word(path: &Path) -> String {
+    quoted(&path.to_string_lossy())
 }
 
 #[cfg(test)]

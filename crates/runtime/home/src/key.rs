@@ -4,7 +4,7 @@
 
 use pocketmesh_blobs::store::read_up_to;
 use pocketmesh_io::atomic_file::{self, Access};
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{PeerId, text::quoted};
 use pocketmesh_wire::{Key, Signer};
 use std::fs::File;
 use std::io;
@@ -25,7 +25,7 @@ pub enum KeyError {
         "the key {path} can be read by others (mode {mode:03o}): run `chmod 600 {word}` if you \
          trust these users; mount a file system that keeps no modes with `umask=077`",
         path = .0.display(),
-        word = crate::word(.0),
+        word = quoted(&.0.to_string_lossy()),
         mode = .1
     )]
     TooOpen(PathBuf, u32),

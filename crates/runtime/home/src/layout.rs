@@ -6,12 +6,18 @@
 mod entry;
 mod pattern;
 
-pub use entry::read_json;
-pub use entry::{Backup, Check, Damage, Entry, Quota, Restore};
+pub use entry::{Backup, Check, Damage, Entry, Quota, Restore, read_json};
 pub use pattern::Pattern;
 
 use crate::{Seed, services};
-use std::{io, path::Path, sync::LazyLock};
+use pocketmesh_types::limits;
+use pocketmesh_wire::{Strict, membership::Pass};
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+    sync::LazyLock,
+};
 
 /// The file with which a data folder has joined a chain. That service declares its entry.
 pub const CHAIN_SETTINGS: &str = "chain/settings.toml";
@@ -122,7 +128,7 @@ pub const MESH_PASS: Entry = Entry {
     restore: Restore::Repaired,
     checks: &[Check {
         files: "mesh.pass",
-        read: |path| crate::mesh::read_pass(path).map(drop),
+        read: |path| read_pass(path).map(drop),
         remedy: "copy it from a backup, or remove it and use `pocketmesh join` again",
     }],
 };
@@ -517,4 +523,16 @@ fn read_config(path: &Path) -> io::Result<()> {
     crate::Config::parse(&text)
         .map(drop)
         .map_err(io::Error::other)
+}
+
+pub(super) fn read_pass(path: &Path) -> io::Result<Pass> {
+    let mut bytes = Vec::new();
+    let mut file = File::open(path)?.take(limits::PASS_BYTES_MAX as u64 + 1);
+    file.read_to_end(&mut bytes)?;
+    let is_whole = |pass: &Pass| {
+        let mut statements = pass.statements.iter();
+        statements.all(|statement| statement.is_genuine(&pass.mesh, &Strict))
+    };
+    let pass = Pass::decode(&bytes).filter(is_whole);
+    pass.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
 }

@@ -28,10 +28,9 @@ pub mod space;
 mod support;
 
 pub use binding::{is_foreign_journal, journal_context};
-pub use config::{CARDS, MEMORY};
 pub use config::{
-    Config, ConfigError, DEFAULT_NETWORK, Provide, Sandbox, SandboxBackend, SandboxExecutor,
-    Storage,
+    CARDS, Config, ConfigError, DEFAULT_NETWORK, MEMORY, Provide, Sandbox, SandboxBackend,
+    SandboxExecutor, Storage,
 };
 pub use create::{InitError, InitOptions};
 pub use device_name::{NameError, device_name, in_ascii, owner_name};
@@ -40,8 +39,7 @@ pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use invitation::{Invitation, InvitationError};
 pub use key::{KeyError, Seed};
 pub use leave::{LeaveError, leave, place_after_leaving};
-pub use network::change_network;
-pub use network::confirm_network;
+pub use network::{change_network, confirm_network};
 pub use pocketmesh_protocol::{admission::List, support::Support};
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
@@ -54,7 +52,7 @@ use folder::{CONFIG, FIRST_NETWORK, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_io::atomic_file;
 use pocketmesh_protocol::admission::Admission;
 use pocketmesh_store::FolderLock;
-use pocketmesh_types::{PeerId, text::quoted};
+use pocketmesh_types::PeerId;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -352,11 +350,6 @@ pub fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
             .filter(|path| path.is_absolute())
     };
     absolute(variable).or_else(|| Some(absolute("HOME")?.join(default)))
-}
-
-/// A path as a word of a command that people can copy.
-fn word(path: &Path) -> String {
-    quoted(&path.to_string_lossy())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::{
 };
 use pocketmesh_api::Setting;
 use pocketmesh_device::TimeOfDay;
+use pocketmesh_types::text::excerpt;
 use std::sync::LazyLock;
 use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
@@ -216,6 +217,17 @@ fn read_manual() -> Vec<Entry> {
         }
     }
     entries
+}
+
+impl EditError {
+    /// The error for a key that names no setting.
+    pub fn no_setting(key: &str) -> Self {
+        let meant = keys_named(key.rsplit('.').next().unwrap_or(key));
+        if !meant.is_empty() {
+            return Self::Section(meant);
+        }
+        Self::NoSetting(excerpt(key, 64))
+    }
 }
 
 #[cfg(test)]

@@ -3,21 +3,25 @@
 //!
 //! The pass is written while no daemon runs, because it decides how the network starts.
 
-use crate::{Home, KeyError, Seed, address, create::PORTS, layout};
+use crate::{
+    Home, KeyError, Seed, address,
+    create::PORTS,
+    layout::{self, read_pass},
+};
 use pocketmesh_io::{
     Words,
     atomic_file::{self, Access},
 };
 use pocketmesh_protocol::membership::Papers;
-use pocketmesh_types::{Hash, PeerId, limits};
+use pocketmesh_types::{Hash, PeerId};
 use pocketmesh_wire::{
-    Key, Signer, Strict,
+    Key, Signer,
     invitation::Ticket,
     membership::{Fact, Note, Pass, Statement},
 };
 use std::{
-    fs::{self, File},
-    io::{self, Read},
+    fs::{self},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -156,16 +160,4 @@ pub fn papers(home: &Home, device: Key) -> Result<Papers, MeshError> {
         device,
         founder: founder.map(|seed| Key::from_seed(seed.bytes())),
     })
-}
-
-pub(super) fn read_pass(path: &Path) -> io::Result<Pass> {
-    let mut bytes = Vec::new();
-    let mut file = File::open(path)?.take(limits::PASS_BYTES_MAX as u64 + 1);
-    file.read_to_end(&mut bytes)?;
-    let is_whole = |pass: &Pass| {
-        let mut statements = pass.statements.iter();
-        statements.all(|statement| statement.is_genuine(&pass.mesh, &Strict))
-    };
-    let pass = Pass::decode(&bytes).filter(is_whole);
-    pass.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
 }

@@ -1,6 +1,6 @@
 //! The tables that services add to `config.toml`.
 
-use crate::grants::Kind;
+use pocketmesh_protocol::grants::Kind;
 use pocketmesh_types::PeerId;
 use serde::de::DeserializeOwned;
 use std::{any::Any, collections::BTreeSet, fmt::Debug, sync::Arc};

@@ -1,11 +1,13 @@
 //! Files and folders that every task finds under `/in`. All of them are found and checked before
 //! anything is uploaded.
 
+mod file;
 mod hidden;
 mod upload;
 mod walk;
 
-use crate::sources;
+use crate::sources::{self, unreadable::cannot_read};
+pub use file::InputFile;
 pub use hidden::HiddenNames;
 use pocketmesh_cli::{outcome::Error, system::whole_file};
 use pocketmesh_home::Size;
@@ -17,83 +19,11 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 pub use upload::hash;
-
-const FILE: Limit = Limit {
-    bytes: SHARED_FILE_BYTES_MAX,
-    of: "a file under /in",
-    remedy: "cut it into several files",
-};
-
-/// One `SRC:DST` of `-i`: a file or folder, and its place under `/in`.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Placement {
-    source: PathBuf,
-    /// Relative to `/in`, with `/` as separator; empty for `/in` itself.
-    place: String,
-    /// Whether `place` is a folder, in which a file keeps its own name.
-    is_folder: bool,
-}
-
-/// A file, and its place under `/in`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InputFile {
-    /// Relative to `/in`.
-    pub place: String,
-    pub path: PathBuf,
-    /// Its length in bytes when it was found. `None` for a blob, and for a pipe, which can be read
-    /// only once.
-    pub len: Option<u64>,
-}
+pub use walk::Placement;
 
 /// All files for `/in`, sorted by place.
 #[derive(Debug, Default)]
 pub struct InputFiles(Vec<InputFile>);
-
-impl Placement {
-    /// Parses DST. It is relative to `/in`, and names a folder if it is empty, is `.`, or ends with
-    /// `/`.
-    pub fn new(source: &Path, place: &OsStr) -> Result<Self, Error> {
-        let shown = place.display();
-        let text = place
-            .to_str()
-            .ok_or_else(|| Error::usage(format!("{shown}: a path under /in must be UTF-8")))?;
-        if text.starts_with('/') {
-            return Err(Error::usage(format!(
-                "{shown}: the path after the colon is relative to /in: remove the leading `/`"
-            )));
-        }
-        let names: Vec<&str> = text
-            .split('/')
-            .filter(|name| !matches!(*name, "" | "."))
-            .collect();
-        let is_folder = matches!(text.rsplit('/').next(), None | Some("" | "."));
-        let place = names.join("/");
-        if !place.is_empty() && !tree::is_path(&place) {
-            return Err(Error::usage(format!(
-                "cannot place {} under /in: {}; change DST",
-                source.display(),
-                TreeError::Path(place)
-            )));
-        }
-        Ok(Self {
-            source: source.into(),
-            place,
-            is_folder,
-        })
-    }
-
-    /// The source with its own place, which is `.` for `/in` itself. `None` unless the source is
-    /// one file or folder.
-    pub fn whole(&self) -> Option<(PathBuf, String)> {
-        let place = match self.source.metadata().ok()? {
-            about if about.is_file() => walk::place_of_file(self).ok()?,
-            about if !about.is_dir() => return None,
-            _ if self.place.is_empty() => ".".into(),
-            _ => self.place.clone(),
-        };
-        Some((self.source.clone(), place))
-    }
-}
 
 impl InputFiles {
     /// Finds and checks all files.
@@ -177,20 +107,6 @@ impl InputFiles {
     }
 }
 
-impl InputFile {
-    /// Reads the file; fails if its length has changed.
-    pub fn read(&self) -> Result<Vec<u8>, Error> {
-        if let Some(blob) = blob_of(&self.path) {
-            return Err(sources::needs_daemon(blob));
-        }
-        let bytes = whole_file::read("the input", &self.path, FILE)?;
-        match self.len {
-            Some(expected) if bytes.len() as u64 != expected => Err(changed(&self.path)),
-            _ => Ok(bytes),
-        }
-    }
-}
-
 /// Fails unless the places form a tree: none twice, and none both a file and a folder. The contents
 /// do not matter, so they are left out.
 fn check_places(files: &[InputFile]) -> Result<(), Error> {
@@ -207,22 +123,6 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
             "cannot place these files under /in: {error}; change DST"
         ))
     })
-}
-
-/// The blob that a source names. A file with the same name goes first.
-fn blob_of(source: &Path) -> Option<BlobId> {
-    source.to_str()?.parse().ok().filter(|_| !source.exists())
-}
-
-fn cannot_read(path: &Path, error: &io::Error) -> Error {
-    Error::unreadable("the input", path, error)
-}
-
-fn changed(path: &Path) -> Error {
-    Error::failed(format!(
-        "{} changed while it was being read: try again",
-        path.display()
-    ))
 }
 
 #[cfg(test)]

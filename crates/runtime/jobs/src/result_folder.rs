@@ -24,17 +24,12 @@ use pocketmesh_io::{Spawned, spawn};
 use returned::is_returned;
 use std::path::Path;
 use stdout::Stdout;
-use task_files::{ended_early, save};
+use task_files::{STDOUT, ended_early, save};
 
-/// The standard output of all tasks, joined in task order.
-const STDOUT: &str = "stdout";
 /// How the result was computed and checked.
 pub const REPORT: &str = "report.json";
 /// Proof of what was paid for it.
 const RECEIPTS: &str = "receipts.cbor";
-/// What single tasks left behind, each in a folder named after its `{index}`: the files from
-/// `/out`, and the outputs that the joined one does not show.
-const TASKS: &str = "tasks";
 
 /// A result folder that is being written. Dropping it removes everything.
 #[derive(Debug)]

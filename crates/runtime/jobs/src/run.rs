@@ -5,6 +5,7 @@ pub mod custodian;
 mod ending;
 pub mod follow;
 pub mod forecast;
+mod lines;
 pub mod native;
 pub mod paths;
 mod plan;
@@ -15,6 +16,7 @@ mod tests;
 mod wanted;
 
 pub use consent::{STAYS_WITHOUT_MESH, come_back};
+pub use lines::{command, row};
 
 use crate::{
     args::{Layout, Run, Submitting},
@@ -55,9 +57,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 pub use wanted::Wanted;
 
-/// How many digits of a job id are shown in messages. Unique in practice, and accepted wherever an
-/// id is.
-const ID_DIGITS: usize = 12;
 /// How many failed tasks are shown at the end.
 const FAILED_SHOWN: usize = 5;
 /// How often an input is uploaded again. A store that cannot hold all of it would lose a part each time.
@@ -654,18 +653,4 @@ fn interrupted_error(context: &Context, id: &str, wanted: &Wanted) -> Error {
         "the job continues {place}: come back to it with `{watch}`, or end it with \
          `{stop}`"
     ))
-}
-
-/// A line that begins with its subject. All subjects take the same width.
-pub fn row(subject: &str, text: impl Display) -> String {
-    format!("{subject:<8}{text}")
-}
-
-/// A `job` command for people to copy, such as `pocketmesh job get 0123456789ab`.
-pub fn command(context: &Context, verb: &str, id: &str) -> String {
-    format!(
-        "{} {verb} {}",
-        context.program,
-        &id[..ID_DIGITS.min(id.len())]
-    )
 }

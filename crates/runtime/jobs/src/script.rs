@@ -9,7 +9,7 @@ mod installed;
 mod modules;
 
 use crate::input_files::{InputFile, InputFiles};
-use modules::{Modules, Need};
+use modules::{Modules, Need, is_built_in, may_hold};
 use pocketmesh_api::builtin::Runtime;
 use pocketmesh_cli::{format::terminal::one_line, outcome::Error};
 use pocketmesh_types::placeholder;
@@ -148,17 +148,4 @@ impl Script {
 /// The first name of a file's place.
 fn top_of(file: &InputFile) -> String {
     file.place.split('/').next().unwrap_or_default().into()
-}
-
-/// Whether any runtime has this top-level module.
-fn is_built_in(module: &str) -> bool {
-    module == "__main__" || Runtime::all().iter().any(|runtime| runtime.has(module))
-}
-
-/// Whether a script that extends `sys.path` might find the module among these files.
-fn may_hold(given: &InputFiles, module: &str) -> bool {
-    let mut names = given.files().iter().flat_map(|file| file.place.split('/'));
-    names.any(|name| {
-        name.trim_end_matches(".py") == module || name.ends_with(".zip") || name.ends_with(".whl")
-    })
 }

@@ -4,6 +4,7 @@ pub mod checks;
 pub mod pattern;
 pub mod remote;
 mod segments;
+pub(crate) mod unreadable;
 
 use crate::staged::unstaged;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -20,9 +21,12 @@ use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 use tokio::io::{AsyncRead, AsyncReadExt};
+use unreadable::cannot_read;
 
 /// The room for each name in the request for a job with the most sources.
 const NAME_BYTES_MAX: usize = 80;
@@ -155,10 +159,6 @@ fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     }
     sources.push(source);
     Ok(())
-}
-
-fn cannot_read(path: &Path, error: &io::Error) -> Error {
-    Error::unreadable("the input", path, error)
 }
 
 /// The length of a file in bytes. `None` if only reading it tells: that holds for pipes, devices,

@@ -1,7 +1,7 @@
 //! The names of the hidden files in sent folders, which a task's listings show.
 //! specs/protocol/working-folder.md §1.
 
-use crate::input_files::Placement;
+use crate::input_files::walk::Placement;
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{self as api, Chunk, Client};

@@ -1,8 +1,11 @@
 //! Uploads the files for `/in` to the daemon, each distinct content once.
 
 use crate::{
-    input_files::{FILE, InputFiles, blob_of, cannot_read, changed},
-    sources::Source,
+    input_files::{
+        InputFiles,
+        file::{FILE, blob_of, changed},
+    },
+    sources::{Source, unreadable::cannot_read},
 };
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
 use pocketmesh_cli::{outcome::Error, ui::activity::Activity};

@@ -1,16 +1,17 @@
 //! Finds the files of a `SRC:DST`, each with its place under `/in`.
 
 use crate::{
-    input_files::{FILE, InputFile, Placement, blob_of, cannot_read},
-    sources::{empty_folder, known_len, pattern},
+    input_files::file::{FILE, InputFile, blob_of},
+    sources::{empty_folder, known_len, pattern, unreadable::cannot_read},
 };
 use pocketmesh_cli::{outcome::Error, system::whole_file};
 use pocketmesh_inputs::walk::{Links, Walk};
 use pocketmesh_types::limits::TREE_FILES_MAX;
 use pocketmesh_types::tree::{self, TreeError};
+use std::ffi::OsStr;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Adds all files of one `SRC:DST` to `files`.
 pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<(), Error> {
@@ -104,7 +105,7 @@ fn walk_matches(text: &str, place: &str, files: &mut Vec<InputFile>) -> Result<(
     Ok(())
 }
 
-pub(super) fn place_of_file(placement: &Placement) -> Result<String, Error> {
+fn place_of_file(placement: &Placement) -> Result<String, Error> {
     if !placement.is_folder {
         return Ok(placement.place.clone());
     }
@@ -165,6 +166,62 @@ fn add(
         len: known_len(path, metadata),
     });
     Ok(())
+}
+
+/// One `SRC:DST` of `-i`: a file or folder, and its place under `/in`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Placement {
+    pub(super) source: PathBuf,
+    /// Relative to `/in`, with `/` as separator; empty for `/in` itself.
+    pub(super) place: String,
+    /// Whether `place` is a folder, in which a file keeps its own name.
+    pub(super) is_folder: bool,
+}
+
+impl Placement {
+    /// Parses DST. It is relative to `/in`, and names a folder if it is empty, is `.`, or ends with
+    /// `/`.
+    pub fn new(source: &Path, place: &OsStr) -> Result<Self, Error> {
+        let shown = place.display();
+        let text = place
+            .to_str()
+            .ok_or_else(|| Error::usage(format!("{shown}: a path under /in must be UTF-8")))?;
+        if text.starts_with('/') {
+            return Err(Error::usage(format!(
+                "{shown}: the path after the colon is relative to /in: remove the leading `/`"
+            )));
+        }
+        let names: Vec<&str> = text
+            .split('/')
+            .filter(|name| !matches!(*name, "" | "."))
+            .collect();
+        let is_folder = matches!(text.rsplit('/').next(), None | Some("" | "."));
+        let place = names.join("/");
+        if !place.is_empty() && !tree::is_path(&place) {
+            return Err(Error::usage(format!(
+                "cannot place {} under /in: {}; change DST",
+                source.display(),
+                TreeError::Path(place)
+            )));
+        }
+        Ok(Self {
+            source: source.into(),
+            place,
+            is_folder,
+        })
+    }
+
+    /// The source with its own place, which is `.` for `/in` itself. `None` unless the source is
+    /// one file or folder.
+    pub fn whole(&self) -> Option<(PathBuf, String)> {
+        let place = match self.source.metadata().ok()? {
+            about if about.is_file() => place_of_file(self).ok()?,
+            about if !about.is_dir() => return None,
+            _ if self.place.is_empty() => ".".into(),
+            _ => self.place.clone(),
+        };
+        Some((self.source.clone(), place))
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::{
     args::Layout,
     layout::{Joiner, Outputs, Piece},
-    result_folder::{STDOUT, TASKS, ended_early},
+    result_folder::task_files::{STDOUT, TASKS, ended_early},
 };
 use pocketmesh_api::result::OutputHead;
 use pocketmesh_cli::{

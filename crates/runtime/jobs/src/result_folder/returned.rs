@@ -2,6 +2,8 @@
 //! to a sent one. specs/protocol/sent.md §4.
 
 mod changes;
+mod paths;
+mod tally;
 
 use crate::{
     attempts,
@@ -9,6 +11,8 @@ use crate::{
 };
 use changes::{Changes, Places};
 use futures::StreamExt;
+pub use paths::is_returned;
+use paths::{content_of, is_written_since};
 use pocketmesh_api::{Client, ResultScope, TaskFiles, result::LIST_FILES};
 use pocketmesh_cli::{
     format::terminal::one_line, outcome::Error, output, system::fresh_folder::FreshFolder,
@@ -21,42 +25,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
-
-/// How many files, links and empty folders were returned.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Returned {
-    pub written: u64,
-    /// The links that lead to no returned path, and the files that would replace newer work.
-    pub left_out: u64,
-    /// The files that no path of the job names, and that stay with it.
-    pub staying: u64,
-    pub removed: u64,
-    /// Those that a task has removed, and that stay.
-    kept: u64,
-}
-
-impl Returned {
-    /// Whether the folder is as a local run would have left it.
-    pub fn is_whole(self) -> bool {
-        self.left_out == 0 && self.kept == 0
-    }
-
-    fn leave_out_added(&mut self, path: &str) {
-        output::note(one_line(&format!(
-            "warning: left out a task's new file {path:?}, because that path is taken: give each \
-             task a file of its own, and fetch this one with `job get -o DIR`"
-        )));
-        self.left_out += 1;
-    }
-
-    fn leave_out_older(&mut self, path: &str) {
-        output::note(one_line(&format!(
-            "warning: kept {path:?}, which may have changed since its task ran: move it away and \
-             repeat this command, or fetch the task's file with `job get -o DIR`"
-        )));
-        self.left_out += 1;
-    }
-}
+pub use tally::Returned;
 
 /// Fails if something else is where `path` needs a folder or a file. The owner's link to a folder
 /// will do.
@@ -97,11 +66,6 @@ pub fn check_free(path: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a path lies in one of the `roots` that its task returns.
-pub fn is_returned(roots: &[String], path: &str) -> bool {
-    roots.iter().any(|root| is_within(path, root))
-}
-
 /// Whether a link leads to a returned path. Any other would let a task point at the owner's files.
 fn leads_into(roots: &[String], link: &str, target: &str) -> bool {
     let mut names = Vec::from_iter(link.split('/'));
@@ -113,26 +77,6 @@ fn leads_into(roots: &[String], link: &str, target: &str) -> bool {
         }
     }
     Folder::contains_link(link, target) && is_returned(roots, &names.join("/"))
-}
-
-/// Goes by the inode's time, because `mv` and `cp -p` bring an old file to a path.
-fn is_written_since(file: &Path, time: UnixTime) -> bool {
-    let about = file.symlink_metadata().ok().filter(Metadata::is_file);
-    let changed = about.map(|about| {
-        let nanos = i128::from(about.ctime()) * 1_000_000_000 + i128::from(about.ctime_nsec());
-        UNIX_EPOCH + folder::time_from_nanos(nanos)
-    });
-    // A time in the future says nothing.
-    changed
-        .is_some_and(|at| at > UNIX_EPOCH + Duration::from_millis(time.0) && at.elapsed().is_ok())
-}
-
-fn content_of(file: &Path) -> io::Result<Output> {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update_reader(File::open(file)?)?;
-    let id = BlobId(Hash(hasher.finalize().into()));
-    let len = hasher.count();
-    Ok(Output { id, len })
 }
 
 /// Whether an earlier command has written this very file. Two tasks may add the same line to a log,

@@ -13,6 +13,12 @@ use pocketmesh_types::folder::{Entry, File};
 use std::io;
 use std::time::{Duration, UNIX_EPOCH};
 
+/// The standard output of all tasks, joined in task order.
+pub(super) const STDOUT: &str = "stdout";
+/// What single tasks left behind, each in a folder named after its `{index}`: the files from
+/// `/out`, and the outputs that the joined one does not show.
+pub(super) const TASKS: &str = "tasks";
+
 /// What one line of a job's file list names.
 pub fn entries(list: TaskFiles) -> impl Iterator<Item = (String, Entry)> {
     // A worker's clock may be ahead, and make takes a file from the future for newer than all.

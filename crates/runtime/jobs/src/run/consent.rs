@@ -1,7 +1,7 @@
 //! Shows the price and the promise of a job, and asks first if it may cost more than its owner's
 //! limit.
 
-use crate::{run::row, summary::trust};
+use crate::{run::lines::row, summary::trust};
 use pocketmesh_api::{CheckedBy, Quote, SubmitJob, Trial, quote::TRY_JOB};
 use pocketmesh_cli::{
     context::Context,

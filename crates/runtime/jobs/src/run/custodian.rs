@@ -4,7 +4,7 @@
 use crate::{
     args::Run,
     custody::{describe, offers},
-    run::row,
+    run::lines::row,
 };
 use pocketmesh_api::{custody::GET_TERMS, fleet::GET_FLEET, peer::LIST_PEERS};
 use pocketmesh_cli::{

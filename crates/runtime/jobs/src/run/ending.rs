@@ -3,7 +3,7 @@
 
 use crate::{
     args::Layout,
-    run::{command, row},
+    run::lines::{command, row},
     staged,
     summary::{gain, trust},
 };

@@ -1,7 +1,7 @@
 //! Says what a job will take, as soon as its first tasks show that, and later what has changed.
 
 use crate::{
-    run::{ID_DIGITS, row},
+    run::lines::{ID_DIGITS, row},
     summary::trust,
 };
 use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise, Spending};

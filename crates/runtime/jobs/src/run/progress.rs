@@ -1,6 +1,7 @@
 //! Shows a job's progress on standard error: a bar on a terminal, a line every few seconds
 //! elsewhere, and nothing with `--quiet`.
 
+use crate::run::lines::row;
 use indicatif::{ProgressBar, ProgressStyle};
 use pocketmesh_api::{
     JobState, JobSummary,
@@ -79,7 +80,7 @@ impl Progress {
         if let Some(code) = &job.refused_for
             && self.explained.insert(code.clone())
         {
-            self.line(&crate::run::row("alone", &job.message));
+            self.line(&row("alone", &job.message));
         }
         self.warn(job);
         match &mut self.display {
@@ -133,7 +134,7 @@ impl Progress {
             return;
         };
         if now - self.worked >= EXPLAIN_AFTER && self.explained.insert(code.clone()) {
-            self.line(&crate::run::row("waits", &job.message));
+            self.line(&row("waits", &job.message));
         }
     }
 

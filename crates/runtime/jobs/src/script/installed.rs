@@ -5,7 +5,7 @@
 
 use crate::{
     input_files::{InputFile, InputFiles},
-    script::{is_built_in, may_hold, modules::Need},
+    script::modules::{Need, is_built_in, may_hold},
 };
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_types::tree;

@@ -2,11 +2,9 @@
 
 use crate::{
     input_files::{InputFile, InputFiles},
-    script::{
-        imports::{self, Import},
-        is_built_in,
-    },
+    script::imports::{self, Import},
 };
+use pocketmesh_api::builtin::Runtime;
 use pocketmesh_cli::{outcome::Error, system::whole_file};
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::TREE_FILES_MAX;
@@ -188,4 +186,17 @@ fn decode(bytes: &[u8]) -> Option<String> {
     let is_readable = !bytes.contains(&0) && (names_encoding || str::from_utf8(bytes).is_ok());
     let text = text.trim_start_matches('\u{feff}');
     is_readable.then(|| text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Whether any runtime has this top-level module.
+pub(super) fn is_built_in(module: &str) -> bool {
+    module == "__main__" || Runtime::all().iter().any(|runtime| runtime.has(module))
+}
+
+/// Whether a script that extends `sys.path` might find the module among these files.
+pub(super) fn may_hold(given: &InputFiles, module: &str) -> bool {
+    let mut names = given.files().iter().flat_map(|file| file.place.split('/'));
+    names.any(|name| {
+        name.trim_end_matches(".py") == module || name.ends_with(".zip") || name.ends_with(".whl")
+    })
 }

@@ -5,7 +5,7 @@
 //! not enter linked folders, which could form a loop. `{a,b}` stands for each of its words, and a
 //! backslash takes the next character as it is.
 
-use crate::sources::cannot_read;
+use crate::sources::unreadable::cannot_read;
 use glob::Pattern;
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_inputs::walk::is_hidden;

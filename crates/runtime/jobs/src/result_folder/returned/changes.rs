@@ -3,7 +3,10 @@
 //!
 //! A lender may name any path. Only the job says where a removal counts.
 
-use crate::result_folder::returned::{Returned, content_of, is_returned, is_written_since};
+use crate::result_folder::returned::{
+    paths::{content_of, is_returned, is_written_since},
+    tally::Returned,
+};
 use pocketmesh_api::{TaskFiles, files::Seen};
 use pocketmesh_cli::{format::terminal::one_line, outcome::Error, output};
 use pocketmesh_types::{Output, UnixTime, folder};

@@ -26,10 +26,10 @@ use pocketmesh_cli::{
 use pocketmesh_home::Size;
 use pocketmesh_jobs::{
     args::Layout,
-    custody, failed, job_files, retracted,
+    custody, failed, job_files,
     run::{self, Wanted, forecast, state_name, state_text},
     staged::with_output,
-    summary::{gain, trust},
+    summary::{gain, retracted, trust},
 };
 use pocketmesh_types::Native;
 use set_aside::Found;

@@ -1,5 +1,7 @@
 //! Reads the attempts of a native job. specs/protocol/native.md.
 
+pub mod live;
+
 use pocketmesh_api::Client;
 use pocketmesh_api::attempt::{Attempt, LIST_ATTEMPTS, ListAttempts};
 use pocketmesh_cli::outcome::Error;

@@ -6,18 +6,13 @@ mod hidden;
 mod upload;
 mod walk;
 
-use crate::sources::{self, unreadable::cannot_read};
 pub use file::InputFile;
 pub use hidden::HiddenNames;
-use pocketmesh_cli::{outcome::Error, system::whole_file};
+use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::Size;
-use pocketmesh_text::Limit;
-use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
-use pocketmesh_types::tree::{self, Tree, TreeError};
-use pocketmesh_types::{BlobId, Output};
-use std::ffi::OsStr;
-use std::io;
-use std::path::{Path, PathBuf};
+use pocketmesh_types::Output;
+use pocketmesh_types::tree::{self, Tree};
+use std::path::Path;
 pub use upload::hash;
 pub use walk::Placement;
 

@@ -24,7 +24,7 @@ use pocketmesh_io::{Spawned, spawn};
 use returned::is_returned;
 use std::path::Path;
 use stdout::Stdout;
-use task_files::{STDOUT, ended_early, save};
+use task_files::{STDOUT, save};
 
 /// How the result was computed and checked.
 pub const REPORT: &str = "report.json";

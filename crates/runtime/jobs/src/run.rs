@@ -20,17 +20,18 @@ pub use lines::{command, row};
 
 use crate::{
     args::{Layout, Run, Submitting},
+    attempts::live::Live,
     custody::{self, Ticket},
     failed, job_files,
     layout::Outputs,
-    live::Live,
     origins,
     result_folder::{
         ResultFolder,
         misses::Misses,
         returned::{self, Returned},
     },
-    retracted, staged,
+    staged,
+    summary::retracted,
 };
 use clap::ArgMatches;
 pub use ending::{state_name, state_text, upload};
@@ -52,7 +53,6 @@ use pocketmesh_cli::{
     ui::activity::Activity,
 };
 use pocketmesh_types::{BlobId, JobId, text::quoted};
-use std::fmt::Display;
 use std::time::Duration;
 use tokio::time::sleep;
 pub use wanted::Wanted;

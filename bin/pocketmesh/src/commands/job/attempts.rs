@@ -13,7 +13,7 @@ use pocketmesh_cli::{
 };
 use pocketmesh_home::Size;
 use pocketmesh_jobs::{
-    attempts, live,
+    attempts::{self, live},
     result_folder::task_files,
     run::{self, follow::snapshot},
 };

@@ -16,9 +16,9 @@ use pocketmesh_cli::{
     output,
 };
 use pocketmesh_jobs::{
-    live::Live,
-    retracted,
+    attempts::live::Live,
     run::follow::{next_snapshot, snapshot},
+    summary::retracted,
 };
 use serde_json::json;
 

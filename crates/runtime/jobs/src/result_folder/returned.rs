@@ -14,17 +14,14 @@ use futures::StreamExt;
 pub use paths::is_returned;
 use paths::{content_of, is_written_since};
 use pocketmesh_api::{Client, ResultScope, TaskFiles, result::LIST_FILES};
-use pocketmesh_cli::{
-    format::terminal::one_line, outcome::Error, output, system::fresh_folder::FreshFolder,
-};
-use pocketmesh_types::folder::{self, Entry, Folder, is_within};
-use pocketmesh_types::{BlobId, Hash, Output, UnixTime, text::quoted};
+use pocketmesh_cli::{outcome::Error, system::fresh_folder::FreshFolder};
+use pocketmesh_types::folder::{self, Entry, Folder};
+use pocketmesh_types::{UnixTime, text::quoted};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 pub use tally::Returned;
 
 /// Fails if something else is where `path` needs a folder or a file. The owner's link to a folder

@@ -1,7 +1,7 @@
 //! Follows a job to its end. The job survives a restart of the daemon, so this does too.
 
 use crate::{
-    live::Live,
+    attempts::live::Live,
     run::{custodian, forecast::Forecast, progress::Progress},
 };
 use futures::{Stream, StreamExt};

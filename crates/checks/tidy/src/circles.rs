@@ -89,11 +89,14 @@ fn leads_to<'a>(start: &'a str, goal: &str, graph: &Graph<'a>) -> bool {
     let mut reached = BTreeSet::new();
     let mut waiting = vec![start];
     while let Some(file) = waiting.pop() {
+        if file == goal {
+            return true;
+        }
         if reached.insert(file) {
             waiting.extend(graph.get(file).into_iter().flat_map(BTreeMap::keys));
         }
     }
-    reached.contains(goal)
+    false
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use pocketmesh_tidy::{
     arrows::{self, Dependency, Use},
     bans, budgets, circles, errors, features,
     finding::report,
-    heaps, layers, layout, machines, manifests, openings, programs, purity, reasons, services,
-    wording,
+    heaps, layers, layout, machines, manifests, openings, programs, purity,
+    ratchet::Ratchet,
+    reasons, services, wording,
     workspace::cargo,
 };
 use std::io::Write;
@@ -81,9 +82,10 @@ fn files_import_each_other_in_no_circle() {
 #[test]
 fn a_circle_in_the_real_binary_would_be_found() {
     let path = "bin/pocketmesh/src/commands/demo.rs";
-    let mut outlines = WORKSPACE.outlines.clone();
+    let all = WORKSPACE.outlines.iter();
+    let mut outlines = Vec::from_iter(all.filter(|file| file.path.starts_with("bin/")).cloned());
     outlines.push(Outline::of(path, "use super::dispatch;").unwrap());
-    let findings = circles::check(&outlines, &WORKSPACE.ratchet);
+    let findings = circles::check(&outlines, &Ratchet::default());
     assert!(findings.iter().any(|finding| finding.path == path));
 }
 

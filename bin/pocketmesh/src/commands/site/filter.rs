@@ -1,7 +1,7 @@
 //! The owner's `--include` and `--exclude`: those that a site has, and those of this command.
 
-use pocketmesh_backup::put::Patterns;
 use pocketmesh_cli::outcome::Error;
+use pocketmesh_inputs::patterns::Patterns;
 use pocketmesh_types::site::SitePatterns;
 use std::path::Path;
 
@@ -24,6 +24,7 @@ pub enum Choice {
 impl Filter {
     /// `root` has no links in its path.
     pub fn new(saved: &SitePatterns, given: &SitePatterns, root: &Path) -> Result<Self, Error> {
+        let compile = |list: &[String]| Patterns::new(&[], list, root).map_err(Error::usage);
         let mut all = saved.clone();
         let mut unmatched = Vec::new();
         for (flag, list, given) in [
@@ -35,15 +36,15 @@ impl Filter {
             for typed in given {
                 let pattern = Patterns::portable(typed, root);
                 if !typed.is_empty() && !known.contains(&pattern) {
-                    let alone = Patterns::new(&[], std::slice::from_ref(&pattern), root)?;
+                    let alone = compile(std::slice::from_ref(&pattern))?;
                     unmatched.push((format!("{flag} {typed}"), alone));
                 }
                 add(list, pattern);
             }
         }
         Ok(Self {
-            include: Patterns::new(&[], &all.include, root)?,
-            exclude: Patterns::new(&[], &all.exclude, root)?,
+            include: compile(&all.include)?,
+            exclude: compile(&all.exclude)?,
             all,
             unmatched,
         })

@@ -1,6 +1,7 @@
 //! Why files were not moved.
 
 use pocketmesh_api::ClientError;
+use pocketmesh_inputs::patterns::PatternError;
 use std::{io, path::PathBuf};
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -33,10 +34,7 @@ pub enum Usage {
     #[error("the folder is empty: mount its disk, or use `storage rm -r`")]
     EmptySource,
     #[error(transparent)]
-    PatternFile(Box<dyn std::error::Error + Send + Sync>),
-    /// `origin` is empty, or has a file and a line.
-    #[error("{origin}{why}; write patterns as in .gitignore")]
-    Pattern { origin: String, why: String },
+    Pattern(PatternError),
     #[error(
         "snapshot {id} has no {path}: `pocketmesh storage ls -r --snapshot {id}` shows what it has"
     )]

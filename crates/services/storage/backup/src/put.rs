@@ -6,7 +6,6 @@ mod databases;
 mod file_systems;
 mod links;
 mod options;
-mod patterns;
 mod plan;
 mod reader;
 mod record;
@@ -20,7 +19,6 @@ mod walk;
 mod writers;
 
 pub use options::{Folders, Mode, Options};
-pub use patterns::Patterns;
 pub use rest::REST;
 pub(crate) use tree::Root;
 
@@ -36,6 +34,7 @@ use pocketmesh_api::{
     snapshot::{RecordSnapshot, Snapshot, SnapshotSource, SnapshotView},
     storage::RESUMABLE_BYTES,
 };
+use pocketmesh_inputs::patterns::Patterns;
 use pocketmesh_io::blocking;
 use pocketmesh_types::text::count;
 use seen::Seen;
@@ -91,7 +90,8 @@ impl Run {
         let held_file = folders.held_file(&root.top);
         let scratch = folders.seen.clone();
         let walker = Walker {
-            patterns: Patterns::new(&settings.exclude_from, &settings.exclude, &root.place)?,
+            patterns: Patterns::new(&settings.exclude_from, &settings.exclude, &root.place)
+                .map_err(Usage::Pattern)?,
             root,
             folders,
             settings: settings.clone(),

@@ -186,7 +186,8 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_file_in_tmpfs_is_never_known_however_old_it_is() {
-        use crate::put::{Folders, patterns::Patterns, tree::Root, walk::Walker};
+        use crate::put::{Folders, tree::Root, walk::Walker};
+        use pocketmesh_inputs::patterns::Patterns;
 
         let folder = tempfile::tempdir().unwrap();
         let in_memory = tempfile::NamedTempFile::new_in("/dev/shm").unwrap();

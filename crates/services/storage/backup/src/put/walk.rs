@@ -3,10 +3,10 @@
 use super::{
     Folders,
     file_systems::FileSystems,
-    patterns::Patterns,
     tree::{Item, Root},
 };
 use crate::{Settings, attributes, contents::Stat};
+use pocketmesh_inputs::patterns::Patterns;
 use pocketmesh_types::limits;
 use std::{
     collections::BTreeSet,

@@ -1,6 +1,5 @@
 //! Which files to leave out: patterns as in `.gitignore`, and paths as people write them.
 
-use crate::{Result, Usage};
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use pocketmesh_text::Limit;
 use std::path::{Path, PathBuf};
@@ -25,6 +24,17 @@ const CLASSES: [(&str, &str); 8] = [
     ("[:xdigit:]", "0-9A-Fa-f"),
 ];
 
+/// The person has to change a pattern, or the name of their file.
+#[derive(Debug, thiserror::Error)]
+pub enum PatternError {
+    /// A file of patterns cannot be read, or all together are too many.
+    #[error(transparent)]
+    Unusable(Box<dyn std::error::Error + Send + Sync>),
+    /// The message begins with the file and the line, if the pattern is in one.
+    #[error("{0}; write patterns as in .gitignore")]
+    Invalid(String),
+}
+
 /// Matches paths relative to a source.
 pub struct Patterns {
     matcher: Gitignore,
@@ -44,11 +54,11 @@ struct Line {
 
 impl Patterns {
     /// Later patterns win, and `arguments` come last. `root` has no links in its path.
-    pub fn new(files: &[PathBuf], arguments: &[String], root: &Path) -> Result<Self> {
+    pub fn new(files: &[PathBuf], arguments: &[String], root: &Path) -> Result<Self, PatternError> {
         let mut lines = Vec::new();
         for file in files {
             let text = pocketmesh_text::read_file(file, PATTERNS);
-            let text = text.map_err(|error| Usage::PatternFile(error.into()))?;
+            let text = text.map_err(|error| PatternError::Unusable(error.into()))?;
             for (number, line) in (1..).zip(text.lines()) {
                 let origin = format!("{}:{number}: ", file.display());
                 lines.extend((!line.starts_with('#')).then(|| Line::new(line, origin, root)));
@@ -61,14 +71,12 @@ impl Patterns {
         );
         let mut builder = GitignoreBuilder::new(".");
         for line in &lines {
-            line.add_to(&mut builder).map_err(|why| Usage::Pattern {
-                origin: line.origin.clone(),
-                why,
-            })?;
+            line.add_to(&mut builder)
+                .map_err(|why| PatternError::Invalid(format!("{}{why}", line.origin)))?;
         }
         let matcher = builder
             .build()
-            .map_err(|it| Usage::PatternFile(it.into()))?;
+            .map_err(|it| PatternError::Unusable(it.into()))?;
         let (mut notes, mut losses) = (Vec::new(), Vec::new());
         for line in &lines {
             let say = |flaw| format!("{}the pattern {} {flaw}", line.origin, line.text);
@@ -84,6 +92,7 @@ impl Patterns {
         })
     }
 
+    /// Whether the last line that matches is a pattern, and no exception.
     pub fn excludes(&self, path: &Path, is_folder: bool) -> bool {
         self.matcher.matched(path, is_folder).is_ignore()
     }

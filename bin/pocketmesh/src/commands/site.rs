@@ -32,6 +32,11 @@ use pocketmesh_cli::{
 use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;
 
+const PHRASE: Phrase = Phrase {
+    subject: "site",
+    label: "Site recovery phrase, for `pocketmesh site restore`:",
+};
+
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
     let client = context.client();
@@ -74,7 +79,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             client.call(api::GET_SITES, ()).await?;
             let request = RestoreSite {
                 label,
-                words: twelve_words::read(Phrase::Site)?,
+                words: twelve_words::read(PHRASE)?,
             };
             let activity = Activity::new(context, &[]);
             activity.show("fetching the site from its edges");
@@ -86,11 +91,11 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             follow::change(context, name, is_settled).await
         }
         cli::Site::Words => {
-            let saved = twelve_words::of_sites(context)?;
+            let saved = twelve_words::saved(context)?;
             let saved = saved.ok_or_else(|| {
                 Error::usage("there are no words yet: the first `site publish` makes them")
             })?;
-            twelve_words::print(context, Phrase::Site, &saved).map(|()| Exit::Complete)
+            twelve_words::print(context, PHRASE, &saved).map(|()| Exit::Complete)
         }
     }
 }

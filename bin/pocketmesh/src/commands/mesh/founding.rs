@@ -15,6 +15,11 @@ use pocketmesh_io::Words;
 use serde_json::json;
 use std::{net::TcpListener, time::Duration};
 
+const PHRASE: Phrase = Phrase {
+    subject: "mesh",
+    label: "Mesh recovery phrase, for `pocketmesh mesh recover`:",
+};
+
 /// Members dial a device that has long been absent only every four minutes.
 const CALLED_WITHIN: Duration = Duration::from_secs(250);
 
@@ -56,7 +61,7 @@ pub async fn create(
             "\nWrite this phrase and its title on paper now, and keep it away from this device.\n\
              It is shown only once. Anyone with it can invite and remove members.",
         );
-        twelve_words::print(context, Phrase::Mesh, &words.to_string())?;
+        twelve_words::print(context, PHRASE, &words.to_string())?;
     }
     started.map(|()| Exit::Complete)
 }
@@ -81,9 +86,7 @@ pub async fn recover(
     addresses.iter().try_for_each(|text| address::check(text))?;
     entering::require_no_daemon(context)?;
     let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
-    let words: Words = twelve_words::read(Phrase::Mesh)?
-        .parse()
-        .map_err(Error::usage)?;
+    let words: Words = twelve_words::read(PHRASE)?.parse().map_err(Error::usage)?;
     let is_new = !Home::is_initialised(&context.dir);
     let mut folder = entering::open(context, network, &args.device).await?;
     let listen = json!(folder.home.config().listen).to_string();

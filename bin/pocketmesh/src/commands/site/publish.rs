@@ -73,7 +73,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         }
     }
 
-    let had_words = twelve_words::of_sites(context)?.is_some();
+    let had_words = twelve_words::saved(context)?.is_some();
     let request = PublishSite {
         label: args.label,
         trees: upload(context, folder).await?,

@@ -25,9 +25,14 @@ use std::{
     io::{self, BufRead, BufReader, IsTerminal, Write},
 };
 
+const PHRASE: Phrase = Phrase {
+    subject: "storage",
+    label: "Storage recovery phrase, for `pocketmesh storage restore`:",
+};
+
 pub fn show(context: &Context) -> Outcome {
     let words = pocketmesh_node::saved_words(&context.dir).map_err(Error::usage)?;
-    twelve_words::print(context, Phrase::Storage, &words.to_string()).map(|()| Exit::Complete)
+    twelve_words::print(context, PHRASE, &words.to_string()).map(|()| Exit::Complete)
 }
 
 pub async fn init(
@@ -49,8 +54,8 @@ pub async fn init(
         "Write this phrase and its title on paper, and keep it away from this device.\n\
          A restore needs these words. Anyone with them can read and delete your files.\n",
     );
-    twelve_words::print(context, Phrase::Storage, &words)?;
-    if twelve_words::of_sites(context).is_ok_and(|it| it.is_some_and(|it| it != words)) {
+    twelve_words::print(context, PHRASE, &words)?;
+    if twelve_words::saved(context).is_ok_and(|it| it.is_some_and(|it| it != words)) {
         context.note("\nYour sites have a different recovery phrase: keep both.");
     }
     if context.json || context.quiet {
@@ -107,7 +112,7 @@ pub async fn restore(
         None => drop(client.call(pocketmesh_api::peer::LIST_PEERS, ()).await?),
     }
     let request = RestoreStorage {
-        words: twelve_words::read(Phrase::Storage)?,
+        words: twelve_words::read(PHRASE)?,
         at,
         read_only,
     };

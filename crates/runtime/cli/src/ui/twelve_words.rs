@@ -1,4 +1,4 @@
-//! Shows and reads the recovery phrase of a storage, of sites, or of a closed mesh.
+//! Shows and reads a recovery phrase.
 
 use crate::{context::Context, outcome::Error, output};
 use pocketmesh_text::Limit;
@@ -13,30 +13,13 @@ const NOTE: Limit = Limit {
     remedy: "give only the twelve words",
 };
 
-/// What a phrase opens. A person may have three, which look alike.
+/// What a phrase opens. A person may have several, which look alike.
 #[derive(Debug, Clone, Copy)]
-pub enum Phrase {
-    Mesh,
-    Storage,
-    Site,
-}
-
-impl Phrase {
-    fn subject(self) -> &'static str {
-        match self {
-            Self::Mesh => "mesh",
-            Self::Storage => "storage",
-            Self::Site => "site",
-        }
-    }
-
-    fn label(self) -> &'static str {
-        match self {
-            Self::Mesh => "Mesh recovery phrase, for `pocketmesh mesh recover`:",
-            Self::Storage => "Storage recovery phrase, for `pocketmesh storage restore`:",
-            Self::Site => "Site recovery phrase, for `pocketmesh site restore`:",
-        }
-    }
+pub struct Phrase {
+    /// As in "your mesh recovery phrase".
+    pub subject: &'static str,
+    /// The line above the words.
+    pub label: &'static str,
 }
 
 /// Prints the words: numbered on a terminal, and else on one line. The label goes to standard
@@ -45,7 +28,7 @@ pub fn print(context: &Context, phrase: Phrase, words: &str) -> Result<(), Error
     if context.json {
         return output::json(&json!({ "words": words }));
     }
-    context.note(phrase.label());
+    context.note(phrase.label);
     if !io::stdout().is_terminal() {
         return output::text(words);
     }
@@ -62,7 +45,7 @@ pub fn print(context: &Context, phrase: Phrase, words: &str) -> Result<(), Error
 pub fn read(phrase: Phrase) -> Result<String, Error> {
     let mut words = String::new();
     if io::stdin().is_terminal() {
-        let subject = phrase.subject();
+        let subject = phrase.subject;
         output::note(format!(
             "Type the twelve words of your {subject} recovery phrase:"
         ));
@@ -93,8 +76,8 @@ pub fn read(phrase: Phrase) -> Result<String, Error> {
         .map_err(|fault| Error::usage(format!("cannot read the words: {fault}")))
 }
 
-/// The words that a new site would get, if there are any yet.
-pub fn of_sites(context: &Context) -> Result<Option<String>, Error> {
+/// The words that a service without any would get, if another has some.
+pub fn saved(context: &Context) -> Result<Option<String>, Error> {
     Ok(pocketmesh_home::services::saved_words(&context.dir)
         .map_err(Error::failed)?
         .map(String::from))

@@ -19,7 +19,6 @@ mod model;
 mod native;
 mod provide;
 mod services;
-pub mod site;
 pub mod storage;
 pub mod study;
 mod support;
@@ -299,12 +298,6 @@ pub enum Command {
     /// Offer disk space for other peers' encrypted files
     #[command(subcommand)]
     Keep(storage::Keep),
-    /// Publish a folder as a website, which peers near its readers serve
-    #[command(subcommand)]
-    Site(site::Site),
-    /// Host websites on this device
-    #[command(subcommand)]
-    Edge(site::Edge),
     #[command(flatten)]
     OfService(services::OfService),
     /// Compute statistics or train a model on data that never leaves its owners' devices

@@ -20,7 +20,6 @@ mod data;
 mod demo;
 mod doctor;
 mod earnings;
-mod edge;
 mod exec;
 mod explain;
 mod fleet;
@@ -42,7 +41,6 @@ mod receipts;
 mod reputation;
 mod restore;
 mod service;
-mod site;
 mod status;
 mod storage;
 mod study;
@@ -132,8 +130,6 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Classify(args) => infer::run(&context, ModelKind::Classify, args, None).await,
         Command::Storage(command) => storage::dispatch(&context, command).await,
         Command::Keep(command) => keep::dispatch(&context, command).await,
-        Command::Site(command) => site::dispatch(&context, command).await,
-        Command::Edge(command) => edge::dispatch(&context, command).await,
         Command::OfService(command) => command.run(&context).await,
         Command::Study(command) => study::dispatch(&context, command).await,
         Command::Data(command) => data::dispatch(&context, command).await,

@@ -1,6 +1,6 @@
 //! The one list of services. Each but the relay and custody is a feature of cargo.
 
-use pocketmesh_cli::context::Commands;
+use pocketmesh_cli::{context::Commands, outcome::Error};
 use pocketmesh_home::services::{self, Missing};
 use pocketmesh_host::{Declaration, Service};
 use pocketmesh_node::{Custody, Relay};
@@ -39,7 +39,7 @@ const fn always<S: Service>() -> Listed {
 /// In the order in which `status` shows them.
 pub const ALL: &[Listed] = &[
     always::<pocketmesh_node::Storage>(),
-    always::<pocketmesh_node::Sites>(),
+    optional!("sites": pocketmesh_sites_service, ["sites"], ["edge", "site"], ["site", "edge"]),
     optional!("exit": pocketmesh_exit_service, ["exit"], ["exit"], ["proxy", "exit"]),
     always::<pocketmesh_node::Studies>(),
     always::<Relay>(),
@@ -58,6 +58,16 @@ pub fn declarations() -> Vec<Declaration> {
 /// Their parts of the command line.
 pub fn commands() -> Vec<&'static dyn Commands> {
     ALL.iter().filter_map(|service| service.commands).collect()
+}
+
+/// Fails if this build lacks the service that has this command, and says how to get it.
+pub fn require(command: &str) -> Result<(), Error> {
+    let mut lacking = ALL.iter().filter(|service| service.commands.is_none());
+    let service = lacking.find(|service| service.names.contains(&command));
+    match service.and_then(|service| service.if_missing) {
+        Some(missing) => Err(Error::usage(missing.remedy())),
+        None => Ok(()),
+    }
 }
 
 /// Tells this process which files and settings a data folder may have.

@@ -44,7 +44,6 @@ pub mod rules;
 pub mod run;
 pub mod server;
 pub mod sharing;
-pub mod site;
 pub mod snapshot;
 pub mod socket;
 pub mod status;

@@ -63,6 +63,11 @@ pub trait Commands: Sync {
     /// Says what a setting for the whole device means for the service, if the owner may not expect it.
     fn warn_of_settings(&self, _context: &Context, _home: &Home) {}
 
+    /// The newest folder that it publishes in which the search succeeds.
+    async fn published(&self, _context: &Context, _: Search) -> Result<Option<Published>, Error> {
+        Ok(None)
+    }
+
     /// Lets jobs read and write the files that it keeps.
     fn stored_files(&self) -> Option<&dyn StoredFiles> {
         None
@@ -96,6 +101,12 @@ pub trait StoredFiles {
 
 /// A command that writes a result to the local folder that it gets.
 pub type Writing<'a> = Box<dyn FnOnce(Option<PathBuf>) -> LocalBoxFuture<'a, Outcome> + 'a>;
+
+/// Looks for something among the paths of a folder.
+pub type Search = fn(&[String]) -> Option<String>;
+
+/// What a [`Search`] has found, and the links to its folder. A shell takes each as one word.
+pub type Published = (String, Vec<String>);
 
 /// A device that runs jobs for this one.
 #[derive(Debug, Clone)]

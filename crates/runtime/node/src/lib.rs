@@ -59,10 +59,6 @@ pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_device as sensing;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
-pub use pocketmesh_sites::{
-    hashed as site_hashed, hides_more as site_hides_more, rules as site_rules,
-    saved_patterns as site_patterns,
-};
 pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
@@ -70,10 +66,9 @@ pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::sharing::shares::ModelShares;
 pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
 pub use services::storage::unfinished::BackupMark;
-pub use services::{chain, custody::Custody, relay::Relay, sites::settings::Edge as EdgeSettings};
+pub use services::{chain, custody::Custody, relay::Relay};
 pub use services::{
     sharing::Sharing,
-    sites::Sites,
     storage::{
         Storage,
         settings::{Keep, keeping_restriction},

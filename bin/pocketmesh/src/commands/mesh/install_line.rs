@@ -3,9 +3,8 @@
 //! The line carries the hash of an installer, and that has the hashes of the packages. So nobody
 //! trusts an edge or the network. specs/guides/install.md.
 
-use crate::commands::site::await_edge;
+use crate::services;
 use pocketmesh_api::mesh::Scope;
-use pocketmesh_api::site::{EdgeState, GET_SITES, LIST_SITE_FILES, Site};
 use pocketmesh_cli::{context::Context, outcome::Error};
 use pocketmesh_home::address;
 use pocketmesh_types::text::quoted;
@@ -34,15 +33,11 @@ pub struct Installer {
 impl Installer {
     /// That of the newest own site which has one, beside a tar file.
     pub async fn find(context: &Context) -> Result<Self, Error> {
-        let mut sites = context.client().call(GET_SITES, ()).await?.own;
-        sites.retain(|site| !site.is_removed && site.files > 0);
-        sites.sort_by_key(|site| site.published);
-        for site in sites.iter().rev() {
-            let files = context.client().call(LIST_SITE_FILES, &site.name).await?;
-            if let Some(sha256) = files.paths.iter().find_map(|path| hash_in(path))
-                && files.paths.iter().any(|path| is_package(path))
-            {
-                let (sha256, links) = (sha256.into(), links_to(context, site).await?);
+        services::require("site")?;
+        for service in &context.services {
+            if let Some((sha256, mut links)) = service.published(context, installer_in).await? {
+                links.sort_by_key(|link| scope_of(link));
+                links.truncate(LINKS_MAX);
                 return Ok(Self { sha256, links });
             }
         }
@@ -76,34 +71,10 @@ impl Installer {
     }
 }
 
-async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> {
-    let site_now = await_edge(context, site.name).await?;
-    let edges = site_now.into_iter().flat_map(|site| site.edges);
-    let serving = edges.filter(|edge| edge.state == EdgeState::Serving);
-    let mut links = Vec::from_iter(serving.map(|edge| edge.url).filter(|url| is_plain(url)));
-    if links.is_empty() {
-        let program = &context.program;
-        let advice = match context
-            .home()?
-            .config()
-            .table::<pocketmesh_node::EdgeSettings>()
-            .listen
-        {
-            Some(_) => format!(
-                "at home, forward the ports of this device's edge, and name their outer side with \
-                 `{program} edge enable --public`"
-            ),
-            None => format!("`{program} edge enable` makes this device one"),
-        };
-        return Err(Error::failed(format!(
-            "no edge serves the packages yet: {advice}, and `{program} site status {}` shows how the \
-             edges stand",
-            site.label
-        )));
-    }
-    links.sort_by_key(|link| scope_of(link));
-    links.truncate(LINKS_MAX);
-    Ok(links)
+fn installer_in(paths: &[String]) -> Option<String> {
+    let sha256 = paths.iter().find_map(|path| hash_in(path))?;
+    let has_package = paths.iter().any(|path| is_package(path));
+    has_package.then(|| sha256.into())
 }
 
 fn scope_of(link: &str) -> Scope {
@@ -126,12 +97,6 @@ fn hash_in(path: &str) -> Option<&str> {
     let hash = path.strip_prefix("install-")?.strip_suffix(".sh")?;
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     (hash.len() == 64 && hash.bytes().all(is_digit)).then_some(hash)
-}
-
-/// An edge names its own address, and the line hands that to curl as one word.
-fn is_plain(link: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-./:[]".contains(&byte);
-    link.starts_with("http") && link.ends_with('/') && link.bytes().all(is_allowed)
 }
 
 #[cfg(test)]
@@ -159,18 +124,5 @@ mod tests {
         assert!(warning("http://[fd00::1]/a/", Scope::Internet).contains("local network"));
         assert_eq!(warning("http://10.0.0.1:18100/", Scope::LocalNetwork), "");
         assert_eq!(warning("https://example.org/", Scope::Internet), "");
-    }
-
-    #[test]
-    fn an_edge_cannot_add_a_word_to_the_download() {
-        assert!(is_plain("http://203.0.113.7:18100/") && is_plain("https://[2001:db8::1]/a/"));
-        for link in [
-            "http://a/ -o .profile/",
-            "-K/",
-            "http://$(id)/",
-            "http://a\n/",
-        ] {
-            assert!(!is_plain(link), "{link}");
-        }
     }
 }

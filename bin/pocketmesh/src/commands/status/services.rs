@@ -1,31 +1,18 @@
 //! The services in `status` and `doctor`. The daemon says what is wrong with them.
 
-use crate::commands::{edge, keep, storage};
+use crate::commands::{keep, storage};
 use pocketmesh_api::{
-    Status,
-    backup::LIST_BACKUPS,
-    keeping::GET_KEEPING,
-    reason,
-    sharing::LIST_SHARES,
-    site::{CHECK_SITE, GET_EDGE, GET_SITES},
+    Status, backup::LIST_BACKUPS, keeping::GET_KEEPING, reason, sharing::LIST_SHARES,
     study::GET_STUDIES,
 };
 use pocketmesh_cli::{
     context::Context,
     format::{quantity::count, terminal::one_line},
-    outcome::Error,
 };
-use std::time::Duration;
-use tokio::time::{sleep, timeout};
-
-/// How long `doctor` waits for the edges of its sites. It is longer than the daemon dials one.
-const EDGES_TIMEOUT: Duration = Duration::from_secs(25);
-const POLL: Duration = Duration::from_millis(50);
 
 /// One line for each side of a service that is in use. Each begins with a newline.
 pub async fn lines(context: &Context) -> String {
     let mut lines = vec![files(context).await, keeping(context).await];
-    lines.extend([sites(context).await, hosting(context).await]);
     lines.push(studies(context).await);
     lines.push(models(context).await);
     let mut lines: String = lines.into_iter().flatten().collect();
@@ -55,19 +42,6 @@ async fn keeping(context: &Context) -> Option<String> {
     let keeping = context.client().call(GET_KEEPING, ()).await.ok()?;
     (keeping.space > 0 || keeping.used > 0)
         .then(|| format!("\nkeeping    {}", keep::line(&keeping)))
-}
-
-async fn sites(context: &Context) -> Option<String> {
-    let own = context.client().call(GET_SITES, ()).await.ok()?.own;
-    let published = own.iter().filter(|site| !site.is_removed).count();
-    (published > 0).then(|| format!("\nsites      {published} published"))
-}
-
-async fn hosting(context: &Context) -> Option<String> {
-    let status = context.client().call(GET_EDGE, ()).await.ok()?;
-    status
-        .is_on
-        .then(|| format!("\nedge       {}", edge::line(&status)))
 }
 
 async fn studies(context: &Context) -> Option<String> {
@@ -117,25 +91,7 @@ pub fn problems(status: &Status) -> impl Iterator<Item = String> {
 pub async fn refresh(context: &Context) {
     // The status names whatever fails here.
     let _ = storage::status::refresh(context).await;
-    let _ = timeout(EDGES_TIMEOUT, ask_edges(context)).await;
     for service in &context.services {
         service.refresh(context).await;
     }
-}
-
-async fn ask_edges(context: &Context) -> Result<(), Error> {
-    let client = context.client();
-    for site in client.call(GET_SITES, ()).await?.own {
-        client.call(CHECK_SITE, &site.name).await?;
-    }
-    while client
-        .call(GET_SITES, ())
-        .await?
-        .own
-        .iter()
-        .any(|site| site.is_visiting)
-    {
-        sleep(POLL).await;
-    }
-    Ok(())
 }

@@ -1,8 +1,8 @@
-//! Describes what a job or a site costs its owner. All amounts are credit between peers.
+//! Describes what a job costs its owner. All amounts are credit between peers.
 
-use crate::format::quantity::{grouped, nano, nano_roughly};
+use crate::format::quantity::{nano, nano_roughly};
 use pocketmesh_api::Spending;
-use pocketmesh_types::{Credits, site::EdgePrices};
+use pocketmesh_types::Credits;
 use std::sync::OnceLock;
 
 /// How long a typical core takes for a gigafuel. The default price assumes this.
@@ -84,18 +84,6 @@ pub fn line(spending: &Spending) -> String {
         text += &format!("; at most {}", nano(budget));
     }
     text + "; between peers, " + REDEEMABLE
-}
-
-/// What one edge gets for a site of these bytes.
-pub fn at_edge(prices: EdgePrices, bytes: u64) -> String {
-    let rent = (prices.rent as f64 * bytes as f64 / f64::from(1 << 30)).round() as u64;
-    match prices == EdgePrices::default() || are_gifts() {
-        true => "free of charge".into(),
-        false => format!(
-            "for {} nano-credits an hour",
-            grouped(prices.fee.saturating_add(rent))
-        ),
-    }
 }
 
 #[cfg(test)]

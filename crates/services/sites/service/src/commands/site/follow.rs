@@ -1,11 +1,14 @@
 //! Waits for the edges of a site, also through an outage.
 
-use super::{finds, has, is_served, show};
-use pocketmesh_api::{
-    reason,
-    site::{self as api, EdgeState, Site},
-    transfer::Wait,
+use super::{
+    page::show,
+    state::{finds, has, is_served},
 };
+use crate::{
+    api::{self, EdgeState, Site},
+    reasons,
+};
+use pocketmesh_api::transfer::Wait;
 use pocketmesh_cli::{
     context::Context,
     format::{progress, terminal::one_line},
@@ -32,7 +35,7 @@ pub fn is_settled(site: &Site) -> bool {
 }
 
 fn is_cut_off(site: &Site) -> bool {
-    finds(site, reason::sites::CUT_OFF)
+    finds(site, reasons::CUT_OFF)
 }
 
 /// Waits until a change has reached the edges, or they have failed, and prints the site.
@@ -57,7 +60,7 @@ pub async fn change(context: &Context, name: SiteName, is_done: impl Fn(&Site) -
         });
         let is_ordered = site
             .as_ref()
-            .is_some_and(|it| finds(it, reason::sites::HTTPS_ORDERED));
+            .is_some_and(|it| finds(it, reasons::HTTPS_ORDERED));
         if is_ordered && ordered_at.is_none() {
             context.note("waiting for the certificates");
             ordered_at = Some(Instant::now());

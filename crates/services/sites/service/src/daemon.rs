@@ -2,38 +2,40 @@
 //! the bytes. specs/protocol/sites.md.
 
 mod certificates;
-pub mod entries;
 mod grants;
 mod handlers;
 mod host;
 mod links;
-pub mod settings;
 mod views;
 
+use crate::{
+    entries, reasons,
+    settings::{self, Edge, Site},
+};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
 use host::Host;
-use pocketmesh_api::{Answer, Api, reason};
-use pocketmesh_home::Config;
-use pocketmesh_home::services::ServiceData;
-use pocketmesh_host::Offering;
+use pocketmesh_api::{Answer, Api};
+use pocketmesh_home::{Config, services::ServiceData};
 use pocketmesh_host::{
-    Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
+    Activity, Context, Declaration, Grants, Health, Offering, Rules, Service, StreamLimits,
     admission::Admitted,
 };
 use pocketmesh_io::now;
-use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{
     Peer,
-    services::sites::{Effect, Input, Terms},
+    services::{
+        Effect as ServiceEffect,
+        sites::{Effect, Input, Terms},
+    },
 };
-use pocketmesh_types::PeerId;
-use pocketmesh_types::{Service as Metered, site::Verdict};
-use settings::{Edge, Site};
-use std::collections::BTreeSet;
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use pocketmesh_types::{PeerId, Service as Metered, site::Verdict};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
@@ -63,11 +65,11 @@ impl Service for Sites {
         Declaration {
             data: ServiceData {
                 tables: settings::TABLES,
-                manual: include_str!("sites/settings.toml"),
+                manual: include_str!("settings.toml"),
                 saved_words: pocketmesh_sites::saved_words,
                 ..ServiceData::new("sites", entries::ALL)
             },
-            reasons: reason::sites::ALL,
+            reasons: reasons::ALL,
             protocol: Metered::Edge.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),

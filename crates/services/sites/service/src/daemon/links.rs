@@ -1,9 +1,10 @@
 //! Which links of an own site work, and why the others do not. specs/protocol/sites.md §6 and §7.
 
-use pocketmesh_api::{
-    Finding, reason,
-    site::{EdgeState, SiteEdge},
+use crate::{
+    api::{EdgeState, SiteEdge},
+    reasons,
 };
+use pocketmesh_api::Finding;
 use pocketmesh_sites::{Https, Origins, Own};
 use pocketmesh_types::site::{Address, Domain};
 
@@ -82,7 +83,7 @@ impl<'a> Serving<'a> {
                 "{} serves the site only in a sandbox, where storage, workers and links from / fail",
                 edge.view.peer.short()
             );
-            reason::sites::EDGE_SANDBOXED.saying(text)
+            reasons::EDGE_SANDBOXED.saying(text)
         });
         let domains = self.own.domains().iter();
         let insecure = domains.filter(|it| !self.edges.is_empty() && self.link_at(it).is_none());
@@ -98,17 +99,18 @@ impl<'a> Serving<'a> {
             .filter_map(|it| Some((it.view.peer, it.https(domain)?)));
         match states.max_by_key(|(_, https)| **https == Https::Ordered) {
             Some((edge, Https::Missing { why })) => Finding::new(
-                reason::sites::NO_HTTPS,
+                reasons::NO_HTTPS,
                 format!(
                     "{domain} has no certificate at {} ({why:.400})",
                     edge.short()
                 ),
                 "the domain must lead to that edge's ports 80 and 443; `site status` tries again",
             ),
-            Some(_) => reason::sites::HTTPS_ORDERED
-                .saying(format!("the certificate for {domain} is ordered")),
+            Some(_) => {
+                reasons::HTTPS_ORDERED.saying(format!("the certificate for {domain} is ordered"))
+            }
             None => Finding::new(
-                reason::sites::NO_HTTPS,
+                reasons::NO_HTTPS,
                 format!("no edge serves {domain}"),
                 "run `pocketmesh edge enable --https` in your fleet, \
                  or have an edge's owner add the domain with `edge allow --domain`",

@@ -10,6 +10,16 @@ use pocketmesh_types::{
 };
 use std::{net::SocketAddr, path::PathBuf};
 
+#[derive(Subcommand)]
+pub enum Command {
+    /// Publish a folder as a website, which peers near its readers serve
+    #[command(subcommand)]
+    Site(Site),
+    /// Host websites on this device
+    #[command(subcommand)]
+    Edge(Edge),
+}
+
 /// `site`
 #[derive(Debug, Subcommand)]
 pub enum Site {

@@ -1,6 +1,6 @@
 //! What sites need of the daemon: peers, streams, settings, and the event loop.
 
-use super::entries;
+use crate::entries;
 use pocketmesh_host::{Context, directory::LOOPBACK_BYTES};
 use pocketmesh_io::{BoxStream, source_ip, spawn};
 use pocketmesh_network::{direct_ip, is_public};

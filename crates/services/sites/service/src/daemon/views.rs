@@ -1,12 +1,11 @@
 //! How the own sites and this edge stand, and why.
 
-use super::settings;
-use super::{Host, certificates, links::Serving};
-use pocketmesh_api::{
-    Answer, Finding, Reason, reason,
-    site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
-    transfer::Transfer,
+use super::{certificates, host::Host, links::Serving};
+use crate::{
+    api::{self, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
+    reasons, settings,
 };
+use pocketmesh_api::{Answer, Finding, Reason, reason, transfer::Transfer};
 use pocketmesh_host::{Health, View, transfer};
 use pocketmesh_io::now;
 use pocketmesh_network::{Handle, Hindrance};
@@ -145,19 +144,19 @@ fn findings(
 ) -> Vec<Finding> {
     let head = &own.head.body;
     if head.publisher != view.peer.me() {
-        return vec![reason::sites::MOVED.finding()];
+        return vec![reasons::MOVED.finding()];
     } else if !own.is_tended_by(head.publisher) {
-        return vec![reason::sites::FILES_MISSING.finding()];
+        return vec![reasons::FILES_MISSING.finding()];
     } else if view.is_offline {
-        return vec![reason::sites::OFFLINE.finding()];
+        return vec![reasons::OFFLINE.finding()];
     } else if is_cut_off(view, network, edges) {
-        return vec![transfer::offline(reason::sites::CUT_OFF)];
+        return vec![transfer::offline(reasons::CUT_OFF)];
     } else if head.content.is_none() {
-        return vec![reason::sites::REMOVING.finding()];
+        return vec![reasons::REMOVING.finding()];
     }
     let mut findings = edge_findings(name, own, publisher, edges);
     if view.peer.admission().lacks_mesh && head.chosen.is_empty() {
-        let few_edges = reason::sites::FEW_EDGES.code();
+        let few_edges = reasons::FEW_EDGES.code();
         for finding in findings
             .iter_mut()
             .filter(|finding| finding.code == few_edges)
@@ -183,10 +182,10 @@ fn edge_findings(
             "{} has altered a file, so it was dropped without pay",
             edge.short()
         );
-        reason::sites::EDGE_ALTERED.saying(text)
+        reasons::EDGE_ALTERED.saying(text)
     }));
     if edges.iter().any(|edge| edge.state == EdgeState::Failing) {
-        findings.push(reason::sites::EDGE_FAILING.finding());
+        findings.push(reasons::EDGE_FAILING.finding());
     }
     findings.extend(Serving::new(own, edges).findings());
     if edges.len() < head.wanted {
@@ -206,12 +205,12 @@ fn edge_findings(
             enough => format!(", or publish with `--edges {enough}`"),
         };
         findings.push(Finding::new(
-            reason::sites::FEW_EDGES,
+            reasons::FEW_EDGES,
             text,
             &format!("have {who} run `pocketmesh edge allow {name}`{otherwise}"),
         ));
         if publisher.unfit() > 0 {
-            findings.push(reason::sites::EDGE_UNFIT.finding());
+            findings.push(reasons::EDGE_UNFIT.finding());
         }
     }
     findings
@@ -287,30 +286,27 @@ fn why_idle(
     hosted: &[Hosted],
 ) -> Option<Finding> {
     match ports {
-        None => Some(reason::sites::EDGE_OFF.finding()),
-        Some(Err(why)) => Some(reason::sites::PORT_CLOSED.saying(why.to_string())),
-        _ if is_paused => Some(reason::sites::PAUSED.finding()),
-        _ if hosted.is_empty() => Some(reason::sites::NO_SITES.finding()),
+        None => Some(reasons::EDGE_OFF.finding()),
+        Some(Err(why)) => Some(reasons::PORT_CLOSED.saying(why.to_string())),
+        _ if is_paused => Some(reasons::PAUSED.finding()),
+        _ if hosted.is_empty() => Some(reasons::NO_SITES.finding()),
         _ => None,
     }
 }
 
 fn why_sandboxed(site: &Hosted) -> Option<Finding> {
     let why = site.port_failure.as_ref()?;
-    Some(reason::sites::NO_SITE_PORT.saying(format!(
+    Some(reasons::NO_SITE_PORT.saying(format!(
         "the site {} has no port of its own ({why})",
         site.name
     )))
 }
 
-const EDGE_FAILURES: [Reason; 2] = [
-    reason::sites::PORT_CLOSED,
-    reason::sites::CERTIFICATE_EXPIRED,
-];
+const EDGE_FAILURES: [Reason; 2] = [reasons::PORT_CLOSED, reasons::CERTIFICATE_EXPIRED];
 const EDGE_WARNINGS: [Reason; 3] = [
-    reason::sites::NO_SITE_PORT,
-    reason::sites::CERTIFICATE_EXPIRING,
-    reason::sites::CERTIFICATE_MISSING,
+    reasons::NO_SITE_PORT,
+    reasons::CERTIFICATE_EXPIRING,
+    reasons::CERTIFICATE_MISSING,
 ];
 
 /// The findings of `site status` and `edge list` that are no choice of the owner.
@@ -322,7 +318,7 @@ pub async fn health(host: Arc<Host>) -> Answer<Health> {
         Some(Err(error)) => {
             let text = "no site is published or served";
             health.failures.push(Finding::new(
-                reason::sites::SITES_DAMAGED,
+                reasons::SITES_DAMAGED,
                 text,
                 &error.to_string(),
             ));
@@ -355,7 +351,7 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
     // A device that its rules keep offline cannot know how its edges are.
     if all_fail && !site.edges.is_empty() && !site.is_removed && !is_offline {
         // If the edges are its only peers on the internet, their end looks like an outage here.
-        let text = if site.findings.iter().any(|it| it.is(reason::sites::CUT_OFF)) {
+        let text = if site.findings.iter().any(|it| it.is(reasons::CUT_OFF)) {
             format!("this device is offline, or no edge serves the site {label}")
         } else {
             format!("no edge serves the site {label}")
@@ -363,12 +359,12 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
         let remedy = format!("see `pocketmesh site status {label}`");
         return health
             .failures
-            .push(Finding::new(reason::sites::SITE_DOWN, text, &remedy));
+            .push(Finding::new(reasons::SITE_DOWN, text, &remedy));
     }
     for finding in site
         .findings
         .into_iter()
-        .filter(|finding| !finding.is(reason::sites::MOVED))
+        .filter(|finding| !finding.is(reasons::MOVED))
     {
         let text = format!("{label}: {}", finding.text);
         health.warnings.push(Finding { text, ..finding });

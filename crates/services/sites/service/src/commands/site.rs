@@ -4,33 +4,32 @@ mod doubts;
 mod filter;
 mod folder;
 mod follow;
+pub mod page;
 mod publish;
+mod state;
 
-use super::open;
-use crate::cli::site::{self as cli, name_in};
-use follow::{POLL_LAST, is_settled};
-use pocketmesh_api::{
-    Reason, reason,
-    site::{self as api, EdgeState, RestoreSite, Site},
+use crate::{
+    api::{self, EdgeState, RestoreSite, Site},
+    args::{self, name_in},
 };
+use follow::{POLL_LAST, is_settled};
+use page::show;
 use pocketmesh_cli::{
     context::Context,
-    format::{
-        progress, quantity, spending,
-        table::{self, Table},
-        terminal::one_line,
-    },
+    format::{progress, table::Table},
     outcome::{Error, Exit, Outcome},
     output,
+    system::browser,
     ui::{
         activity::Activity,
         question,
-        report::{findings, report},
+        report::report,
         twelve_words::{self, Phrase},
     },
 };
 use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;
+use state::{has, serving};
 
 const PHRASE: Phrase = Phrase {
     subject: "site",
@@ -38,22 +37,22 @@ const PHRASE: Phrase = Phrase {
 };
 
 /// Runs one of the commands.
-pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
+pub async fn dispatch(context: &Context, command: args::Site) -> Outcome {
     let client = context.client();
     match command {
-        cli::Site::Publish(args) => publish::run(context, *args).await,
-        cli::Site::List => list(context).await,
-        cli::Site::Status { site } => {
+        args::Site::Publish(args) => publish::run(context, *args).await,
+        args::Site::List => list(context).await,
+        args::Site::Status { site } => {
             let name = named(context, &site).await?;
             let site = ask_edges(context, name, has_all_answers).await?;
             show(context, name, site).map(|_| Exit::Complete)
         }
-        cli::Site::Rollback { site } => {
+        args::Site::Rollback { site } => {
             let name = named(context, &site).await?;
             client.call(api::ROLL_BACK_SITE, &name).await?;
             follow::change(context, name, is_settled).await
         }
-        cli::Site::Rm { site, yes } => {
+        args::Site::Rm { site, yes } => {
             let name = named(context, &site).await?;
             question::confirm(
                 "delete the site at its edges, and all its versions here?",
@@ -62,10 +61,10 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             client.call(api::REMOVE_SITE, &name).await?;
             follow::change(context, name, is_settled).await
         }
-        cli::Site::Open { site, no_browser } => {
+        args::Site::Open { site, no_browser } => {
             open_site(context, named(context, &site).await?, no_browser).await
         }
-        cli::Site::Close { site } => {
+        args::Site::Close { site } => {
             let name = named(context, &site).await?;
             client.call(api::CLOSE_SITE, &name).await?;
             report(
@@ -74,7 +73,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
                 "your daemon no longer serves it to your browser",
             )
         }
-        cli::Site::Restore { label } => {
+        args::Site::Restore { label } => {
             // Nobody should type twelve words only to hear that no daemon runs.
             client.call(api::GET_SITES, ()).await?;
             let request = RestoreSite {
@@ -90,7 +89,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             drop(activity);
             follow::change(context, name, is_settled).await
         }
-        cli::Site::Words => {
+        args::Site::Words => {
             let saved = twelve_words::saved(context)?;
             let saved = saved.ok_or_else(|| {
                 Error::usage("there are no words yet: the first `site publish` makes them")
@@ -164,91 +163,6 @@ async fn named(context: &Context, text: &str) -> Result<SiteName, Error> {
     })
 }
 
-fn has(site: &Site, state: EdgeState) -> bool {
-    site.edges.iter().any(|edge| edge.state == state)
-}
-
-fn finds(site: &Site, reason: Reason) -> bool {
-    site.findings.iter().any(|it| it.is(reason))
-}
-
-fn serving(site: &Site) -> usize {
-    site.edges
-        .iter()
-        .filter(|edge| edge.state == EdgeState::Serving)
-        .count()
-}
-
-fn is_served(site: &Site) -> bool {
-    serving(site) == site.edges.len().max(1)
-}
-
-/// Prints a site, or that it is removed.
-fn show(context: &Context, name: SiteName, site: Option<Site>) -> Outcome {
-    let Some(site) = site else {
-        return report(
-            context,
-            json!({ "name": name, "is_removed": true }),
-            "the site is removed; readers may have kept copies",
-        );
-    };
-    if context.json {
-        output::json(&site)?
-    } else {
-        output::text(page(&site))?
-    }
-    let lacks_https =
-        finds(&site, reason::sites::NO_HTTPS) || finds(&site, reason::sites::HTTPS_ORDERED);
-    Ok(if is_served(&site) && !lacks_https {
-        Exit::Complete
-    } else {
-        Exit::Partial
-    })
-}
-
-fn page(site: &Site) -> String {
-    let what = match site.is_removed {
-        true => "removed".into(),
-        false if site.files == 0 => "published elsewhere".into(),
-        false => format!(
-            "{} on {} of disk, since",
-            quantity::count(site.files, "file"),
-            Size(site.bytes)
-        ),
-    };
-    let mut page = format!(
-        "site  {}: {what} {} UTC\nname  {}\n",
-        site.label,
-        quantity::utc(site.published),
-        site.name
-    );
-    for link in &site.links {
-        page += &format!("link  {link}\n");
-    }
-    if let Some(transfer) = &site.transfer {
-        page += &format!("sent  {}\n", progress::line(transfer));
-    }
-    for edge in &site.edges {
-        let state = match (edge.state, edge.prices.unwrap_or_default()) {
-            (EdgeState::Unasked, _) => "was not asked by this device".into(),
-            (EdgeState::Fetching, _) => format!("still fetches {}", Size(edge.left)),
-            (EdgeState::Failing, _) => format!(
-                "fails: {}",
-                one_line(edge.reason.as_deref().unwrap_or_default())
-            ),
-            (EdgeState::Serving, prices) => {
-                format!("serves it, {}", spending::at_edge(prices, site.bytes))
-            }
-        };
-        page += &format!(
-            "edge  {} {state}\n      {}\n",
-            table::peer(&edge.peer),
-            edge.url
-        );
-    }
-    page + &findings(&site.findings)
-}
-
 async fn list(context: &Context) -> Outcome {
     let sites = context.client().call(api::GET_SITES, ()).await?;
     if context.json {
@@ -300,8 +214,8 @@ async fn open_site(context: &Context, name: SiteName, no_browser: bool) -> Outco
     if context.json {
         return output::json(&opened).map(|()| Exit::Complete);
     }
-    if let Some(browser) = open::browser().filter(|_| !no_browser) {
-        open::launch(browser, &opened.url);
+    if let Some(browser) = browser::program().filter(|_| !no_browser) {
+        browser::launch(browser, &opened.url);
     }
     context.note("your daemon verifies every byte at this link, which works on this device only:");
     output::text(opened.url).map(|()| Exit::Complete)

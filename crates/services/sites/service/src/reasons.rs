@@ -1,6 +1,6 @@
 //! Why a site is not served as its publisher wants, and why an edge is idle.
 
-use crate::declare;
+use pocketmesh_api::declare;
 
 declare! {
     SITE_DOWN = "site_down": "no edge serves the site", "see `pocketmesh site status`";

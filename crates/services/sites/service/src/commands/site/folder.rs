@@ -3,7 +3,7 @@
 use super::filter::{Choice, Filter};
 use pocketmesh_cli::{format::terminal::one_line, outcome::Error};
 use pocketmesh_home::Home;
-use pocketmesh_node::site_rules::{NETLIFY, is_rule_file};
+use pocketmesh_sites::rules::{NETLIFY, is_rule_file};
 use pocketmesh_types::{limits, site::SitePatterns, size::Size, tree};
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
 //! Who may publish and read sites through this device.
 
-use super::settings::Edge;
+use crate::settings::Edge;
 use pocketmesh_api::Grant;
 
 pub(super) fn all(edge: &Edge) -> Vec<Grant> {

@@ -1,6 +1,6 @@
 //! The owner's sites, and this device as an edge. specs/protocol/sites.md.
 
-use crate::{
+use pocketmesh_api::{
     Blob, Finding,
     endpoint::{DIAL, Endpoint, Json, SUBMIT, Upload},
     transfer::Transfer,

@@ -1,10 +1,8 @@
 //! The requests that publish, open and watch sites.
 
-use super::{Host, views};
-use pocketmesh_api::{
-    Answer, Api, Blob, Chunks, Code, Failure,
-    site::{self as api, EdgeStatus, OpenedSite, PublishSite, RestoreSite},
-};
+use super::{host::Host, views};
+use crate::api::{self, EdgeStatus, OpenedSite, PublishSite, RestoreSite};
+use pocketmesh_api::{Answer, Api, Blob, Chunks, Code, Failure};
 use pocketmesh_host::{
     answers::{on_disk, put_into},
     transfer,

@@ -1,10 +1,11 @@
 //! `edge`: this device as a public server of others' sites.
 
-use super::site;
-use crate::cli::site::{Edge, Enable, name_in};
-use pocketmesh_api::{
-    reason,
-    site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite},
+use super::site::{self, page::at_edge};
+use crate::{
+    api::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite},
+    args::{Edge, Enable, name_in},
+    reasons,
+    settings::Edge as EdgeSettings,
 };
 use pocketmesh_cli::{
     context::Context,
@@ -16,7 +17,6 @@ use pocketmesh_cli::{
         report::{findings, report},
     },
 };
-use pocketmesh_node::EdgeSettings;
 use pocketmesh_types::{
     BlobId,
     site::{Domain, EdgePrices, SiteName},
@@ -78,11 +78,7 @@ async fn change(context: &Context, settings: Value, done: &str) -> Outcome {
 }
 
 async fn enable(context: &Context, args: Enable) -> Outcome {
-    let before = context
-        .home()?
-        .config()
-        .table::<pocketmesh_node::EdgeSettings>()
-        .clone();
+    let before = context.home()?.config().table::<EdgeSettings>().clone();
     let mut edge = before.clone();
     edge.public = args.public.or(edge.public);
     edge.domain = args.domain.or(edge.domain);
@@ -141,7 +137,7 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
         if let Some(closed) = status
             .findings
             .iter()
-            .find(|it| it.is(reason::sites::PORT_CLOSED))
+            .find(|it| it.is(reasons::PORT_CLOSED))
         {
             settings::apply(context, "edge", &port_settings(before)).await?;
             let remedy = match status.listens {
@@ -215,11 +211,7 @@ fn check_certificate(edge: &EdgeSettings) -> Result<(), Error> {
 
 async fn admit(context: &Context, what: &str, is_allowed: bool, domains: Vec<Domain>) -> Outcome {
     let _lock = context.lock_settings();
-    let mut edge = context
-        .home()?
-        .config()
-        .table::<pocketmesh_node::EdgeSettings>()
-        .clone();
+    let mut edge = context.home()?.config().table::<EdgeSettings>().clone();
     if let Ok(file) = what.trim().trim_matches('"').parse::<BlobId>() {
         edge.denied_files.remove(&file);
         edge.denied_files.extend((!is_allowed).then_some(file));
@@ -329,7 +321,7 @@ fn lines(site: &HostedSite) -> String {
         (None, None) => "being fetched".into(),
         (None, Some(_)) => format!(
             "served {}",
-            spending::at_edge(site.prices.unwrap_or_default(), site.bytes)
+            at_edge(site.prices.unwrap_or_default(), site.bytes)
         ),
     };
     let paid = match site.last_paid {

@@ -1,7 +1,7 @@
 //! What the owner of an edge has to know about its certificates. specs/protocol/sites.md §7.
 
-use super::settings::Edge;
-use pocketmesh_api::{Finding, reason, site::EdgeCertificate};
+use crate::{api::EdgeCertificate, reasons, settings::Edge};
+use pocketmesh_api::Finding;
 use pocketmesh_io::now;
 use pocketmesh_sites::CertificateState;
 
@@ -31,17 +31,14 @@ pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
         .expires
         .map(|at| at.0.saturating_sub(now().0).div_ceil(DAY_MS))
     {
-        None => (reason::sites::CERTIFICATE_MISSING, "was not issued".into()),
+        None => (reasons::CERTIFICATE_MISSING, "was not issued".into()),
         Some(0) => (
-            reason::sites::CERTIFICATE_EXPIRED,
+            reasons::CERTIFICATE_EXPIRED,
             "has expired, so browsers refuse it".into(),
         ),
-        Some(1) => (
-            reason::sites::CERTIFICATE_EXPIRING,
-            "expires within a day".into(),
-        ),
+        Some(1) => (reasons::CERTIFICATE_EXPIRING, "expires within a day".into()),
         Some(days) => (
-            reason::sites::CERTIFICATE_EXPIRING,
+            reasons::CERTIFICATE_EXPIRING,
             format!("expires within {days} days"),
         ),
     };

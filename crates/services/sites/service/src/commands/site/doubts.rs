@@ -1,9 +1,9 @@
 //! What an owner should hear before a folder is published.
 
 use super::folder::{Folder, INDEX, LISTING_START, Source};
-use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
+use crate::api::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_cli::{context::Context, format::terminal::one_line, outcome::Error, output};
-use pocketmesh_node::{site_hashed, site_rules};
+use pocketmesh_sites::{hashed, rules};
 use std::{
     collections::BTreeSet,
     fs::{self, File},
@@ -15,7 +15,7 @@ const PROJECT: &str = "package.json";
 
 /// Names each rule that edges will not follow, and fails if one was meant to protect a page.
 pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
-    let mut review = site_rules::Review::new(folder.files.keys());
+    let mut review = rules::Review::new(folder.files.keys());
     let above = netlify_file_above(dir);
     // A `.htaccess` is left out, unlike the files that it protects.
     for path in &folder.left_out {
@@ -23,13 +23,10 @@ pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
     }
     for path in folder.files.keys().chain(&folder.left_out).chain(&above) {
         let place = dir.join(path);
-        if site_rules::Review::wants(path) && place.is_file() {
+        if rules::Review::wants(path) && place.is_file() {
             let mut bytes = Vec::new();
             File::open(&place)
-                .and_then(|file| {
-                    file.take(site_rules::REVIEWED_BYTES_MAX)
-                        .read_to_end(&mut bytes)
-                })
+                .and_then(|file| file.take(rules::REVIEWED_BYTES_MAX).read_to_end(&mut bytes))
                 .map_err(|error| Error::unreadable("the file", &place, &error))?;
             review.read(path, &bytes);
         }
@@ -44,15 +41,15 @@ pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
 fn netlify_file_above(dir: &Path) -> Option<String> {
     let dir = dir.canonicalize().ok()?;
     let mut above = dir.ancestors().enumerate().skip(1);
-    let (levels, top) = above.find(|(_, it)| it.join(site_rules::NETLIFY).is_file())?;
+    let (levels, top) = above.find(|(_, it)| it.join(rules::NETLIFY).is_file())?;
     netlify_folder(top)
         .is_none_or(|it| dir.starts_with(&it) || it.starts_with(&dir))
-        .then(|| "../".repeat(levels) + site_rules::NETLIFY)
+        .then(|| "../".repeat(levels) + rules::NETLIFY)
 }
 
 /// The folder that the `netlify.toml` in `top` publishes, if it names one that exists.
 fn netlify_folder(top: &Path) -> Option<PathBuf> {
-    let text = fs::read_to_string(top.join(site_rules::NETLIFY)).ok()?;
+    let text = fs::read_to_string(top.join(rules::NETLIFY)).ok()?;
     let file: toml::Table = text.parse().ok()?;
     let setting = |key: &str| {
         Some(
@@ -107,7 +104,7 @@ fn doubt(before: &SiteFiles, folder: &Folder) -> Option<String> {
     // Each build renames its hashed files and their compressed forms, and every site has an index.
     let is_lasting = |path: &&String| {
         let plain = path.rsplit_once('.').map_or("", |(plain, _)| plain);
-        *path != INDEX && !site_hashed::may_be(path) && !site_hashed::may_be(plain)
+        *path != INDEX && !hashed::may_be(path) && !hashed::may_be(plain)
     };
     let lasting = Vec::from_iter(before.paths.iter().filter(is_lasting));
     let gone = Vec::from_iter(lasting.iter().filter(|it| !folder.files.contains_key(**it)));

@@ -5,10 +5,12 @@ use super::{
     folder::{self, Folder, INDEX, Source},
     follow::{self, is_settled},
 };
-use crate::cli::site::Publish;
+use crate::{
+    api::{self, PublishSite},
+    args::Publish,
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
-use pocketmesh_api::site::{self as api, PublishSite};
 use pocketmesh_cli::{
     context::Context,
     format::{quantity, spending::if_priced, terminal::one_line},
@@ -36,7 +38,8 @@ const LEFT_OUT_SHOWN: usize = 8;
 
 pub async fn run(context: &Context, args: Publish) -> Outcome {
     let domains = domains(args.domain)?;
-    let saved = pocketmesh_node::site_patterns(&context.dir, &args.label).map_err(Error::failed)?;
+    let saved =
+        pocketmesh_sites::saved_patterns(&context.dir, &args.label).map_err(Error::failed)?;
     let given = SitePatterns {
         include: args.include,
         exclude: args.exclude,
@@ -45,7 +48,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
     let patterns = folder.patterns.clone();
     note_patterns(context, &patterns);
     // An excluded file goes offline at once, even if its name has a hash.
-    let hides_more = pocketmesh_node::site_hides_more(&patterns, &saved.patterns);
+    let hides_more = pocketmesh_sites::hides_more(&patterns, &saved.patterns);
     ensure_index(context, &mut folder, args.spa == Some(true))?;
     doubts::review_rules(&args.dir, &folder)?;
     let before = published(context, &args.label).await;

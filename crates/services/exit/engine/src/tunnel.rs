@@ -11,6 +11,7 @@ mod spares;
 mod tests;
 
 pub use memory::Memory;
+pub use outgoing::BadCount;
 
 use frame::{Frame, Segment};
 use incoming::{Incoming, Stage};
@@ -45,10 +46,6 @@ pub enum Event {
     /// Nothing more will move. Call [`Tunnel::close`].
     Ended,
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("the peer counts segments that were never sent, or lacks some that it has acknowledged")]
-pub struct BadCount;
 
 /// The state of the socket, as far as the peer has been told.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The frames of a tunnel: one byte for the kind, a value of three bytes, and any data.
 
-use super::spares::Spares;
+use super::spares::{HEADER_BYTES, Spares};
 use std::{
     io, mem,
     pin::Pin,
@@ -8,7 +8,6 @@ use std::{
 };
 use tokio::io::{AsyncRead, ReadBuf};
 
-pub const HEADER_BYTES: usize = 4;
 pub const DATA_BYTES_MAX: usize = 128 << 10;
 /// An acknowledgement has only these bits of its count. Far fewer frames fit into a window.
 pub const COUNT_MASK: u64 = 0xff_ffff;

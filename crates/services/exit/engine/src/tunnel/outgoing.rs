@@ -1,10 +1,9 @@
 //! From the socket to the peer: keeps each segment until the peer has acknowledged it.
 
 use super::{
-    BadCount,
-    frame::{self, COUNT_MASK, HEADER_BYTES},
+    frame::{self, COUNT_MASK},
     memory::{Memory, Share, WINDOW_BYTES_MAX, WINDOW_BYTES_MIN, weight},
-    spares::FRAME_BYTES_MAX,
+    spares::{FRAME_BYTES_MAX, HEADER_BYTES},
 };
 use std::{
     collections::VecDeque,
@@ -16,6 +15,10 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The peer passes on only whole frames, so they begin small, and grow with the window.
 const FRAMES_PER_WINDOW: usize = 16;
+
+#[derive(Debug, thiserror::Error)]
+#[error("the peer counts segments that were never sent, or lacks some that it has acknowledged")]
+pub struct BadCount;
 
 pub struct Outgoing {
     /// The unacknowledged segments, with their headers.

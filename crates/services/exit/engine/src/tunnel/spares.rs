@@ -1,10 +1,10 @@
 //! Reuses the buffers of full frames. The allocator would return them to the system after each
 //! burst, and the next one would pay for fresh pages and for zeroing them.
 
-use super::frame::HEADER_BYTES;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
+pub const HEADER_BYTES: usize = 4;
 /// The longest frame that we send, with its header.
 pub const FRAME_BYTES_MAX: usize = 64 << 10;
 /// 4 MiB, the window of a QUIC stream.

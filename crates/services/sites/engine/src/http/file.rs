@@ -1,6 +1,9 @@
 //! The response for one file: its coding, conditions, range and body. RFC 9110 §12.5.3, §13, §14.
 
-use super::{Body, Catalogue, HttpError, Request, Response, begin, finish, text};
+use super::{
+    catalogue::Catalogue,
+    response::{Body, HttpError, Request, Response, begin, finish, text},
+};
 use crate::{
     media::{self, Coding},
     stage::Stage,

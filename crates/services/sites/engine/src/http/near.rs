@@ -1,6 +1,10 @@
 //! The page with which a browser finds its nearest edge. specs/protocol/sites.md §5.
 
-use super::{Catalogue, HttpError, Request, Response, begin, finish, path, redirect};
+use super::{
+    catalogue::Catalogue,
+    path,
+    response::{HttpError, Request, Response, begin, finish, redirect},
+};
 use crate::{Sandboxed, origin, stage::Stage};
 use hyper::{StatusCode, header::CONTENT_TYPE};
 use pocketmesh_types::site::{Edge, SiteName};

@@ -1,6 +1,6 @@
 //! From the path of a request to a file of a site. No path ever reaches the file system.
 
-use super::HttpError;
+use super::response::HttpError;
 use crate::{additions, rules, version::Version};
 use percent_encoding::percent_decode_str;
 use pocketmesh_io::now;

@@ -1,8 +1,10 @@
 //! Finds the site of a request, and answers what an edge says for itself.
 
 use super::{
-    Catalogue, EDGE, Entrance, HttpError, Request, Response, begin, finish, isolation, near, path,
-    redirect, site::SiteRequest, text,
+    catalogue::Catalogue,
+    isolation, near, path,
+    response::{EDGE, HttpError, Request, Response, begin, finish, redirect, text},
+    site::SiteRequest,
 };
 use crate::{acme, origin, rules::Place, stage::Reader};
 use hyper::{
@@ -14,6 +16,14 @@ use std::{
     net::Ipv4Addr,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
+
+/// What one port is for.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entrance {
+    /// The site that has it alone.
+    pub site: Option<SiteName>,
+    pub has_tls: bool,
+}
 
 pub struct Router<C> {
     pub catalogue: Arc<C>,
@@ -60,7 +70,7 @@ impl<C: Catalogue> Router<C> {
         };
         let mut response = answer.unwrap_or_else(HttpError::response);
         if request.method == Method::HEAD {
-            *response.body_mut() = super::Body::Left(Default::default());
+            *response.body_mut() = super::response::Body::Left(Default::default());
         }
         let headers = response.headers_mut();
         isolation::impose(headers, entrance.site.is_some(), self.edge.is_some());

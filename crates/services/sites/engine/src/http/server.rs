@@ -1,6 +1,10 @@
 //! Accepts connections, and bounds what each of them can take.
 
-use super::{Catalogue, route::Router, text};
+use super::{
+    catalogue::Catalogue,
+    response::text,
+    route::{Entrance, Router},
+};
 use crate::{Host, stage::Reader, tls};
 use http_body_util::BodyExt;
 use hyper::{
@@ -12,7 +16,6 @@ use hyper::{
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use pocketmesh_io::{BoxStream, Listener};
-use pocketmesh_types::site::SiteName;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     collections::HashMap,
@@ -49,14 +52,6 @@ pub struct Server<C> {
     host: Option<Arc<dyn Host>>,
     hasher: RandomState,
     counts: Arc<Mutex<Counts>>,
-}
-
-/// What one port is for.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entrance {
-    /// The site that has it alone.
-    pub site: Option<SiteName>,
-    pub has_tls: bool,
 }
 
 /// An open port. Dropping it closes the port and its connections.

@@ -1,11 +1,11 @@
 //! What one version of a site answers: a file, a rule, or a page for missing files.
 
 use super::{
-    Catalogue, HttpError, Request, Response,
+    catalogue::Catalogue,
     file::File,
     near,
     path::{self, Entry, Found},
-    redirect,
+    response::{HttpError, Request, Response, redirect},
 };
 use crate::{
     Sandboxed, hashed,

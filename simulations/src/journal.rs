@@ -6,7 +6,7 @@
 
 use pocketmesh_protocol::{
     FinalTask,
-    compute::{Record, verification::windows::WindowId},
+    compute::{Record, verification::audit::batches::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};

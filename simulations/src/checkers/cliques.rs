@@ -10,7 +10,7 @@ use crate::{
     seen::Observation,
     truth::{Truth, index_of},
 };
-use pocketmesh_protocol::compute::{Record, verification::windows::WindowId};
+use pocketmesh_protocol::compute::{Record, verification::audit::batches::WindowId};
 use pocketmesh_types::{JobId, TaskIndex};
 use pocketmesh_wire::Message;
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use crate::{
 };
 use pocketmesh_protocol::compute::{
     Record,
-    verification::{cross_checks::Level, windows::WindowId},
+    verification::{audit::batches::WindowId, cross_checks::tolerance::Level},
 };
 use pocketmesh_types::{JobId, PeerId, Prefix, Route, TaskIndex};
 use pocketmesh_wire::{Message, envelope};

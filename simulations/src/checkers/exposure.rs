@@ -19,7 +19,7 @@ use pocketmesh_ledger::{
     record::{Content, Payment},
     slices::Terms,
 };
-use pocketmesh_protocol::compute::{Record, verification::windows::WindowId};
+use pocketmesh_protocol::compute::{Record, verification::audit::batches::WindowId};
 use pocketmesh_types::{JobId, LeaseId, PeerId, RangeSet, Tariff, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope, message::Claim};
 use std::collections::{BTreeMap, BTreeSet};

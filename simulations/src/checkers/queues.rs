@@ -3,7 +3,7 @@
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};
-use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
+use pocketmesh_protocol::{Peer, compute::job::view::JobView};
 use pocketmesh_types::limits;
 
 /// How many runs of its own a requester may have for one job, as when it confirms all results.

@@ -10,7 +10,7 @@ use crate::{
 };
 use pocketmesh_protocol::compute::{
     Record,
-    verification::{pools::Round, sizing, windows::WindowId},
+    verification::audit::{batches::WindowId, pools::Round, sizing},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;

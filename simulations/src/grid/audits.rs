@@ -9,9 +9,9 @@ use super::{
     tally::Tally,
 };
 use crate::rng::SimRng;
-use pocketmesh_protocol::compute::verification::{
+use pocketmesh_protocol::compute::verification::audit::{
+    batches::{WindowId, Windows},
     sizing::AuditedBy,
-    windows::{WindowId, Windows},
 };
 use pocketmesh_types::{PeerId, RangeSet};
 use std::{

@@ -210,7 +210,7 @@ impl Project {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_protocol::compute::verification::sizing::Ppm;
+    use pocketmesh_protocol::compute::verification::audit::sizing::Ppm;
 
     /// Executions per result, and the share of wrong results.
     fn found(mechanism: Mechanism, attacker: Attacker, ppm: u32) -> (f64, f64) {

@@ -5,12 +5,13 @@
 
 use super::{audits::WORKERS, pools::WORKERS as ROOM};
 use pocketmesh_protocol::{
-    compute::{
-        jobs::{groups::Census, plan::AuditPlan},
-        verification::{
+    compute::verification::{
+        audit::{
             pools,
             sizing::{self, AuditedBy, Ppb, Ppm, Target},
         },
+        groups::Census,
+        plan::AuditPlan,
     },
     reputation::Windows,
 };

@@ -5,12 +5,10 @@
 
 use super::tally::{Estimate, Tally};
 use crate::rng::SimRng;
-use pocketmesh_protocol::compute::{
-    jobs::plan::aim,
-    verification::{
-        cross_checks::{Checkers, CrossChecks, Level, Odds, Tolerance},
-        windows::{Window, WindowId, Windows},
-    },
+use pocketmesh_protocol::compute::verification::{
+    audit::batches::{Window, WindowId, Windows},
+    cross_checks::tolerance::{Checkers, CrossChecks, Level, Odds, Tolerance},
+    plan::aim,
 };
 use pocketmesh_types::{PeerId, Target, TaskIndex};
 use std::collections::BTreeMap;

@@ -5,10 +5,10 @@
 
 use super::{audits::peer, cell::Cell, tally::Tally};
 use crate::rng::SimRng;
-use pocketmesh_protocol::compute::verification::{
+use pocketmesh_protocol::compute::verification::audit::{
+    batches::{WindowId, Windows},
     pools::{self, Draw, Pools},
     sizing::Ppb,
-    windows::{WindowId, Windows},
 };
 use std::collections::BTreeSet;
 

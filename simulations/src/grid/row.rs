@@ -4,7 +4,7 @@ use super::{
     cell::{Audits, Cell, Mechanism},
     tally::{Estimate, Tally},
 };
-use pocketmesh_protocol::compute::verification::sizing;
+use pocketmesh_protocol::compute::verification::audit::sizing;
 use serde::Serialize;
 
 /// If an error exceeds this multiple of the target, it is no chance, and no longer run is needed.

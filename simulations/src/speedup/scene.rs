@@ -8,7 +8,7 @@ use crate::{
     truth::{FUEL_PER_MS, JobFacts},
     uplinks::Uplink,
 };
-use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_protocol::compute::job::view::JobView;
 use pocketmesh_types::Regime;
 
 /// The scenario that each scene varies.

@@ -1,6 +1,6 @@
 //! The grid respects its limits, and notices every planted mistake.
 
-use pocketmesh_protocol::compute::verification::sizing::Ppm;
+use pocketmesh_protocol::compute::verification::audit::sizing::Ppm;
 use pocketmesh_sim::grid::{
     self, Plant, Size,
     cell::{Attacker, Cell, all},

@@ -3,7 +3,7 @@
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::books::{Account, Book, Books, Series, Transfer};
-use pocketmesh_protocol::compute::{auction, verification::windows::Windows};
+use pocketmesh_protocol::compute::{market::auction, verification::audit::batches::Windows};
 use pocketmesh_sandbox::{Config, Contents, Engine, Task};
 use pocketmesh_types::{
     BlobId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, OfferId, Outcome, Output, PeerId,

@@ -147,7 +147,7 @@ fn no_struct_is_sliced_over_many_files() {
 /// Shows that the rule sees the real job: one more file that reaches into it is found.
 #[test]
 fn a_function_that_reaches_into_the_real_job_would_be_found() {
-    let path = "crates/core/protocol/src/compute/jobs/job/whole/planted.rs";
+    let path = "crates/core/protocol/src/compute/job/planted.rs";
     let text = "fn clear(job: &mut Job) { job.tally.clear(); }";
     let mut outlines = WORKSPACE.outlines.clone();
     outlines.push(Outline::of(path, text).unwrap());

@@ -1,36 +1,38 @@
 //! The service of batch computing: a requester offers a job, and workers run its tasks.
 //!
-//! [`State`] joins the machines of this service. They do not know each other: whatever one of them
-//! has to tell another passes through this file.
+//! Each stage of a job has a folder:
 //!
-//! | machine | decides |
+//! | stage | decides |
 //! | --- | --- |
-//! | [`offers`] | which gossip is passed on |
-//! | [`bidding`] | whether this peer bids, when, and how much |
-//! | [`execution`] | which tasks of other peers run here |
-//! | [`jobs`] | who runs our own tasks, and which results count |
+//! | [`market`] | who works on a job, and at which price |
+//! | [`dispatch`] | which worker gets which task |
+//! | [`worker`] | which tasks of other peers run here, and when |
+//! | [`verification`] | which results are right |
+//! | [`pay`] | which results are final, and what their workers get |
+//!
+//! [`jobs`] has all jobs that this peer has submitted. A [`job`] goes through the stages, in its
+//! [`lifecycle`]. Their folders have two kinds of types. *Machines* hold a job's state, in private
+//! fields. *Parts* decide: a part borrows some of the machines for one step, and returns what the
+//! job has to do next. The job owns the machines, lends them, and calls the parts in order.
+//!
+//! [`State`] joins the requester and the worker. Whatever one of them has to tell the other passes
+//! through this file.
 
-pub mod auction;
-pub mod bidding;
+pub mod dispatch;
 mod effect;
 mod event;
-pub mod execution;
-mod file_queries;
-mod fuel_clock;
-pub mod fuel_mean;
 mod input;
+pub mod job;
 pub mod jobs;
-pub mod lottery;
-pub mod offers;
+pub mod lifecycle;
+pub mod market;
 pub mod options;
-pub mod programs;
-pub mod queue_depth;
+pub mod pay;
 mod record;
-pub mod standing;
 pub mod status;
 mod timer;
-pub mod turns;
 pub mod verification;
+pub mod worker;
 
 pub use effect::{Attempt, Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded, Retry};
@@ -45,16 +47,19 @@ use crate::{
     record::RecordId,
 };
 use alloc::collections::BTreeSet;
-use bidding::Bidding;
-use execution::Execution;
-use file_queries::FileQueries;
-use jobs::{Jobs, lease::Relation};
-use offers::Gate;
+use dispatch::leases::lease::Relation;
+use jobs::Jobs;
+use market::{
+    bidding::Bidding,
+    file_queries::{self, FileQueries},
+    offers::Gate,
+};
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
 use pocketmesh_wire::{
     Message, Verified,
     message::{Lease, NativeLease, Offer},
 };
+use worker::execution::Execution;
 
 nest!(Compute: Input, Command, Effect, Event, Timer, Record);
 

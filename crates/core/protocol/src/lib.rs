@@ -30,7 +30,7 @@ pub mod clocks;
 pub mod compute;
 pub mod consent;
 pub mod context;
-pub mod double;
+pub mod duplicate_identity;
 pub mod effect;
 pub mod fleet;
 pub mod grants;

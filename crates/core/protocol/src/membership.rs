@@ -3,38 +3,38 @@
 //!
 //! In an open mesh this machine has no state, and sends nothing.
 
+mod admin;
 mod guests;
 mod heirs;
+mod member_list;
 mod members;
-mod officer;
 mod owners;
-mod roll;
+mod presence;
 mod seam;
-mod sightings;
 mod theft;
 
+pub use admin::Refusal;
 pub use guests::Person;
+pub use member_list::{Place, Rejected, Roll, Vacancy};
 pub use members::{Member, Members};
-pub use officer::Refusal;
 pub use owners::{Owner, Owners};
-pub use roll::{Place, Rejected, Roll, Vacancy};
 pub use seam::{Command, Effect, Input, Papers, Record};
 
 use crate::{context::Context, effect::Reply, input::CommandId, record::RecordId};
+use admin::Officer;
 use alloc::{
     collections::BTreeMap,
     string::{String, ToString},
     vec::Vec,
 };
 use core::time::Duration;
-use officer::Officer;
 use pocketmesh_types::{Exclusion, Instant, PeerId};
 use pocketmesh_wire::{
     Message, Signer,
     membership::{Fact, Pass, Statement},
     message::{MeshDigest, MeshStatements, Sighting},
 };
-use sightings::Sightings;
+use presence::Sightings;
 
 /// What an officer signs by itself, once the roll has taken these statements.
 type Duty = fn(&Officer<'_>, &[Statement]) -> Vec<Statement>;

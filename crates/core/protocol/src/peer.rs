@@ -11,7 +11,7 @@ use crate::{
     clocks::Clocks,
     compute, consent,
     context::{Config, Context},
-    double::Double,
+    duplicate_identity::Double,
     effect::{Effect, Reply},
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},

@@ -63,8 +63,7 @@ use pocketmesh_native::Progress;
 use pocketmesh_protocol::{
     Item, Peer,
     compute::{
-        Effect, Event, Executed, Input, NoOutcome, Record, RunId,
-        jobs::{Jobs, view::JobView},
+        Effect, Event, Executed, Input, NoOutcome, Record, RunId, job::view::JobView, jobs::Jobs,
     },
 };
 use pocketmesh_types::{BlobId, JobId, Outcome, Output, PeerId};

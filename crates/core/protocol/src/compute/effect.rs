@@ -1,6 +1,6 @@
 //! What the service of computing asks its driver to do.
 
-use super::{execution::memory, input::RunId, options::FanIn, record::FinalTask};
+use super::{input::RunId, options::FanIn, record::FinalTask, worker::memory};
 use crate::{context::Context, input::Item};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;

@@ -4,33 +4,7 @@
 //! is on disk before it is offered, and a result counts only once it is on disk. So everything here
 //! waits for [`Stored`](crate::Input::Stored) before it tells other peers.
 //!
-//! A [`Job`] is composed of machines, each of which owns its part of the job's state:
-//!
-//! | machine | knows |
-//! | --- | --- |
-//! | [`life`] | how far the job is, and how it ends |
-//! | [`tasks`] | which task is next, and which are final |
-//! | [`parts`] | the inputs of the tasks under way |
-//! | [`upload`] | how long data has been on its way to the workers |
-//! | [`outputs`] | the outputs that are being fetched |
-//! | [`market`] | offers and their auctions |
-//! | [`holders`] | the neighbours that have the job's largest file |
-//! | [`inquiries`] | the prices of trusted workers and of holders |
-//! | [`debtors`] | when the peers that owe us work are asked for it |
-//! | [`roster`] | who works on the job, from how many [`bidders`], and what each [`lease`] has produced |
-//! | [`absence`] | whether the job waits for its own line |
-//! | [`bans`] | the addresses at which workers were refuted |
-//! | [`tally`] | what workers say about each task |
-//! | [`own_runs`] | the tasks that wait to be run here |
-//! | [`audits`] | the results that wait for their audits, by a [`plan`] |
-//! | [`reliance`] | the workers on whose word each final result rests |
-//! | [`spot_checks`] | the results that rest on trust |
-//! | [`checkpoints`] | how far native tasks have come |
-//! | [`attempts`] | which native tasks have failed, and on which devices |
-//! | [`second_runs`] | the refutations that a second run of ours has yet to confirm |
-//! | [`budget`] | what the job may cost |
-//!
-//! Five more machines serve all jobs:
+//! [`recovery`] replays the journal after a restart. Five machines serve all jobs:
 //!
 //! | machine | knows |
 //! | --- | --- |
@@ -39,64 +13,23 @@
 //! | [`decisions`] | the records for which running jobs wait |
 //! | [`reductions`] | how the outputs of jobs are merged, in levels that are jobs too |
 //! | [`releases`] | the jobs whose outputs need not be kept any more |
-//!
-//! The tasks of all native jobs wait in one [`queue`] for the free cores of all [`devices`].
 
-pub mod absence;
-mod ages;
-pub mod attempts;
-pub mod auditors;
-pub mod audits;
-pub mod bans;
-pub mod bidders;
-pub mod budget;
-pub mod candidates;
-pub mod checkpoints;
-pub mod debtors;
 pub mod decisions;
-pub mod devices;
-pub mod durations;
-pub mod estimate;
-mod faults;
-mod first_tasks;
-pub mod groups;
-pub mod heartbeats;
-pub mod holders;
-pub mod inquiries;
-pub mod job;
-pub mod keeping;
-pub mod lease;
-pub mod life;
-pub mod market;
-pub mod order;
-pub mod outputs;
-pub mod own_runs;
-pub mod pace;
 pub mod pairs;
-pub mod parts;
-pub mod plan;
-pub mod queue;
+pub mod recovery;
 pub mod reduction;
 pub mod reductions;
-pub mod refusals;
 pub mod releases;
-pub mod reliance;
-pub mod roster;
-pub mod second_runs;
-mod speed;
-pub mod spot_checks;
 pub mod submissions;
 pub mod table;
-pub mod tally;
-pub mod tasks;
-pub mod upload;
-
-pub use job::view;
 
 use crate::{
     compute::{
         Course, Effect, Executed, FinalTask, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId,
         Submission, Timer,
+        dispatch::leases::lease::Relation,
+        dispatch::native::queue,
+        job::{Job, view::JobView},
     },
     context::Context,
     effect::Reply,
@@ -105,8 +38,6 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
-use job::Job;
-use lease::Relation;
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, Credits, Hash, Instant, JobId, LeaseId, OfferId, Output, PeerId,
     TaskIndex, TaskInput,
@@ -120,7 +51,6 @@ use reductions::Reductions;
 use releases::Releases;
 use submissions::{Origin, Submissions, Submitted};
 use table::Table;
-use view::JobView;
 
 /// The jobs of this peer.
 ///

@@ -5,7 +5,10 @@ use crate::{
     compute::{
         options::{AnswerRisk, Inputs, Placement, ReduceSpec, TrustOptions},
         status::{Counts, Summary},
-        verification::{cross_checks::Level, pools::Round, windows::WindowId},
+        verification::{
+            audit::{batches::WindowId, pools::Round},
+            cross_checks::tolerance::Level,
+        },
     },
     reputation::{Remembered, Windows},
 };

@@ -5,8 +5,8 @@
 
 use crate::{
     compute::{
-        End, LeaseEnded,
-        jobs::{estimate::Bottleneck, groups::Census, lease::Relation},
+        End, LeaseEnded, dispatch::leases::lease::Relation, lifecycle::estimate::Bottleneck,
+        verification::groups::Census,
     },
     reputation::Windows,
 };

@@ -2,9 +2,9 @@
 //! specs/protocol/membership.md §7.
 
 use super::{
+    admin::Refusal,
+    member_list::{Place, Roll},
     members::Members,
-    officer::Refusal,
-    roll::{Place, Roll},
 };
 use alloc::{
     collections::BTreeSet,

@@ -1,8 +1,8 @@
 //! Which device has replaced a removed one. specs/protocol/membership.md §7.
 
 use super::{
+    member_list::{Place, Roll},
     owners::Owners,
-    roll::{Place, Roll},
 };
 use alloc::collections::BTreeMap;
 use pocketmesh_types::PeerId;

@@ -2,8 +2,8 @@
 
 use super::{
     heirs,
+    member_list::{Place, Roll},
     owners::Owners,
-    roll::{Place, Roll},
 };
 use alloc::{
     collections::BTreeMap,

@@ -1,7 +1,7 @@
 //! The people of a closed mesh. Each has an id, and a name is only its label.
 //! specs/protocol/membership.md §7.
 
-use super::roll::{Place, Roll};
+use super::member_list::{Place, Roll};
 use alloc::{collections::BTreeMap, string::String};
 use pocketmesh_types::UnixTime;
 use pocketmesh_wire::membership::name_of_owner;

@@ -1,7 +1,7 @@
 //! What a stolen device has done to a mesh, or could do, and the statements that undo it.
 //! specs/protocol/membership.md §5.
 
-use super::roll::{Place, Roll};
+use super::member_list::{Place, Roll};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,

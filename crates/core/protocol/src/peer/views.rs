@@ -5,9 +5,13 @@ use crate::{
     admission::Admission,
     capacity::Capacity,
     compute::{
-        RunId, bidding, execution,
-        jobs::{Jobs, devices::Device, estimate::Figures},
+        RunId,
+        dispatch::native::devices::Device,
+        jobs::Jobs,
+        lifecycle::estimate::Figures,
+        market::bidding,
         status::{Wait, WaitReason},
+        worker,
     },
     consent::Consent,
     fleet::Fleet,
@@ -139,7 +143,7 @@ impl Peer {
     }
 
     /// The leases under which this device works.
-    pub fn taken_leases(&self) -> impl Iterator<Item = (&LeaseId, &execution::lease::WorkerLease)> {
+    pub fn taken_leases(&self) -> impl Iterator<Item = (&LeaseId, &worker::lease::WorkerLease)> {
         self.compute.execution().leases().iter()
     }
 
@@ -206,7 +210,7 @@ impl Peer {
     }
 
     /// What this peer has done as a worker since it started.
-    pub fn execution(&self) -> execution::Counters {
+    pub fn execution(&self) -> worker::execution::Counters {
         self.compute.execution().counters()
     }
 

@@ -3,7 +3,7 @@
 
 use crate::offers::open_offer;
 use core::time::Duration;
-use pocketmesh_protocol::compute::auction::{
+use pocketmesh_protocol::compute::market::auction::{
     Book, Cheat, Clearing, Device, NEWCOMER_PPM, PRICE_MAX, PriceList, SealedBid, Terms, check,
     co_fetchers, nonce_hash, price_of, score,
 };

@@ -6,7 +6,7 @@ use crate::{
     world::{World, job, millis, model::Behaviour, seconds},
 };
 use pocketmesh_protocol::{
-    compute::verification::{AskTerms, Ballot, Stage},
+    compute::verification::task_state::{AskTerms, Ballot, Stage},
     input::Item,
 };
 use pocketmesh_types::{BlobId, Hash, Instant, LeaseId, Outcome, PeerId, TaskIndex, limits};

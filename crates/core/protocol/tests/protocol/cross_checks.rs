@@ -6,7 +6,7 @@ use crate::{
     verification::refuted,
     world::{World, millis, model::Behaviour, seconds},
 };
-use pocketmesh_protocol::compute::{Record, verification::cross_checks::Level};
+use pocketmesh_protocol::compute::{Record, verification::cross_checks::tolerance::Level};
 use pocketmesh_types::{Auditors, Credits, JobSpec, PeerId, Regime};
 
 /// A requester that is too slow to confirm a job, and finds that out before its first result.

@@ -10,12 +10,12 @@ use pocketmesh_protocol::{
     self as protocol, Config, Effect, Executed, Item, NoOutcome, RunId,
     compute::{
         self, Event,
-        execution::{
+        market::offers::{HeldOffer, Stage},
+        worker::{
             Counters, Execution,
             earning::UNPAID_MAX,
             lease::{WorkerLease, cost::Cost, terms::LeaseTerms},
         },
-        offers::{HeldOffer, Stage},
     },
     context::Context,
     settlement::SettlementConfig,

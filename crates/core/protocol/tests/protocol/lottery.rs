@@ -1,7 +1,7 @@
 //! The bidding lottery. specs/protocol/lottery.md.
 
 use crate::auction::peer;
-use pocketmesh_protocol::compute::lottery::{
+use pocketmesh_protocol::compute::market::lottery::{
     EVERYBODY, ROUND, Reach, Turnout, first_share, next_fraction, round_of, ticket, wait, window,
 };
 use pocketmesh_types::{Hash, OfferId, Prefix};

@@ -1,8 +1,10 @@
 //! Small jobs that go to the winners of an earlier auction. specs/protocol/leases.md §5.
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
-use pocketmesh_protocol::compute::jobs::budget;
-use pocketmesh_protocol::{End, Input, Terms, compute::Event};
+use pocketmesh_protocol::{
+    End, Input, Terms,
+    compute::{Event, pay::budget},
+};
 use pocketmesh_types::{JobSpec, PeerId, Price, Regime, Target};
 use pocketmesh_wire::Message;
 use pocketmesh_wire::message::{Ext, Lease};

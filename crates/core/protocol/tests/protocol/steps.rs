@@ -6,7 +6,7 @@ use crate::world::{
 };
 use pocketmesh_protocol::{
     End, Inputs,
-    compute::{Event, LeaseEnded, jobs::view::JobView, status::WorkerView},
+    compute::{Event, LeaseEnded, job::view::JobView, status::WorkerView},
 };
 use pocketmesh_types::{JobId, JobSpec, OfferId, Outcome, PeerId, TaskIndex};
 use pocketmesh_wire::{Message, Verified, envelope, message::EndReason};

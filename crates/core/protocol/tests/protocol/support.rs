@@ -1,7 +1,7 @@
 //! Gifts: a project gets its share of a device, and owes nothing for it. specs/protocol/support.md.
 
 use crate::{
-    sharing::{assert_about, parts_of, patient, shared},
+    scheduler::{assert_about, parts_of, patient, shared},
     steps::crashes,
     world::{World, id_of, job, millis, sealing, seconds},
 };

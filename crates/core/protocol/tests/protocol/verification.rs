@@ -10,8 +10,11 @@ use pocketmesh_protocol::{
     compute::{
         Event, LeaseEnded, Record,
         verification::{
-            AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Rule, Seat, Stage, Step,
-            checks::Method,
+            audit::program_rules::Method,
+            rule::{Rule, Step},
+            task_state::{
+                AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Seat, Stage,
+            },
         },
     },
 };

@@ -10,9 +10,8 @@ use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_protocol::{
     End, Input, Inputs, JobOptions,
     compute::{
-        jobs::market::Market,
+        market::{demand::Market, turns::Turns},
         status::{Refused, WaitReason},
-        turns::Turns,
     },
     context::Context,
 };
@@ -90,7 +89,7 @@ fn a_worker_that_keeps_being_killed_bids_only_for_short_tasks() {
             unreachable!()
         };
         world.tell(phone, Input::DeviceChanged { slots: 0 });
-        world.submit_plain(requester, &crate::sharing::patient("long", 40));
+        world.submit_plain(requester, &crate::scheduler::patient("long", 40));
         // Now the requester knows how much fuel a task takes.
         world.run_for(seconds(25));
         world.tell(first, Input::DeviceChanged { slots: 0 });

@@ -15,7 +15,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer,
-    compute::{self, jobs::view::JobView},
+    compute::{self, job::view::JobView},
 };
 use pocketmesh_types::{Bytes, Instant, JobId, PeerId, TaskIndex, UnixTime};
 use pocketmesh_wire::message::TaskProgress;

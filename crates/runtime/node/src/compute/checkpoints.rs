@@ -6,7 +6,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{
     Peer,
-    compute::jobs::{Jobs, view::JobView},
+    compute::{job::view::JobView, jobs::Jobs},
 };
 use pocketmesh_types::{BlobId, Checkpoint, Hash, JobId, Outcome, Output, TaskIndex};
 use std::{

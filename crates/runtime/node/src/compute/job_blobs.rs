@@ -6,7 +6,7 @@
 use crate::compute::parts::{InputReader, PartError};
 use crate::compute::pins;
 use pocketmesh_blobs::{Store, store::PutError};
-use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_protocol::compute::job::view::JobView;
 use pocketmesh_types::{BlobId, Bytes, JobSpec};
 
 /// The bytes of all blobs in one record. They stay in the journal for as long as the job. *Guess*.

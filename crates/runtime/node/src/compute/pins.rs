@@ -11,7 +11,10 @@ use crate::{blobs::trees, compute::parts};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{
     ReduceError,
-    compute::jobs::{Jobs, reduction::Reduction, view::JobView},
+    compute::{
+        job::view::JobView,
+        jobs::{Jobs, reduction::Reduction},
+    },
 };
 use pocketmesh_types::{Hash, JobId, JobSpec, Outcome, Output};
 

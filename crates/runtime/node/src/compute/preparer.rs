@@ -10,10 +10,7 @@ use super::{
 use crate::shortage::Shortage;
 use pocketmesh_blobs::Store;
 use pocketmesh_io::{spawn, spawn_blocking};
-use pocketmesh_protocol::compute::{
-    Check, FanIn, Gathered, Input,
-    jobs::{Jobs, view::JobView},
-};
+use pocketmesh_protocol::compute::{Check, FanIn, Gathered, Input, job::view::JobView, jobs::Jobs};
 use pocketmesh_types::{JobId, Output, TaskIndex};
 use tokio::sync::mpsc;
 

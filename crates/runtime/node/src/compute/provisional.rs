@@ -5,7 +5,7 @@
 use parking_lot::Mutex;
 use pocketmesh_io::spawn;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::compute::jobs::{Jobs, view::JobView};
+use pocketmesh_protocol::compute::{job::view::JobView, jobs::Jobs};
 use pocketmesh_sandbox::Tap;
 use pocketmesh_types::{JobId, LeaseId, PeerId, limits};
 use pocketmesh_wire::{Envelope, Key, message::Piece};

@@ -9,7 +9,7 @@ use pocketmesh_blobs::{Store, Uplink};
 use pocketmesh_host::admission::Admitted;
 use pocketmesh_io::spawn;
 use pocketmesh_native::sent::{self, Connection, Folders, Leases, PROTOCOL, Peers};
-use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
+use pocketmesh_protocol::{Peer, compute::job::view::JobView};
 use pocketmesh_types::{
     BlobId, JobId, JobSpec, PeerId,
     limits::NATIVE_ROWS_BYTES_MAX,

@@ -13,7 +13,7 @@ use crate::statements::open_unchecked;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
     FinalTask,
-    compute::{Record, verification::windows::WindowId},
+    compute::{Record, verification::audit::batches::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, Policy, UnixTime};
 use pocketmesh_wire::envelope;

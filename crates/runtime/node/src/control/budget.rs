@@ -8,7 +8,7 @@ use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_home::Provide;
 use pocketmesh_protocol::{
     Inputs,
-    compute::{auction::with_margin, jobs::budget::Budget},
+    compute::{market::auction::with_margin, pay::budget::Budget},
 };
 use pocketmesh_types::{Credits, JobId, JobSpec, Price};
 

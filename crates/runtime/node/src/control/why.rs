@@ -19,7 +19,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_host::{answers::stopping, transfer};
 use pocketmesh_io::{now, spawn_blocking};
-use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_protocol::compute::job::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};

@@ -6,7 +6,7 @@ use crate::compute::results::{Results, inherited::Inherited};
 use pocketmesh_api::Promise;
 use pocketmesh_protocol::{
     AnswerRisk, Peer,
-    compute::jobs::{plan::AuditPlan, view::JobView},
+    compute::{job::view::JobView, verification::plan::AuditPlan},
 };
 
 /// The error rate that the owner of a job may rely on, with the risk for its whole answer.

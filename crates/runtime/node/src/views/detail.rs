@@ -25,11 +25,12 @@ use pocketmesh_network::{DialError, Handle};
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
     compute::{
-        jobs::{
-            Jobs, estimate::Bottleneck, groups::Census, lease::Relation, reduction::Reduction,
-            view::JobView,
-        },
+        dispatch::leases::lease::Relation,
+        job::view::JobView,
+        jobs::{Jobs, reduction::Reduction},
+        lifecycle::estimate::Bottleneck,
         status::{Phase, Summary, WaitReason},
+        verification::groups::Census,
     },
 };
 use pocketmesh_types::{Auditors, Fuel, JobId, NoBidReason, TaskIndex, outcome::Output, text};

@@ -4,7 +4,9 @@ use pocketmesh_api::{Estimate, builtin::Runtime};
 use pocketmesh_io::now;
 use pocketmesh_protocol::{
     Peer,
-    compute::jobs::{estimate::Figures, lease::Relation, view::JobView},
+    compute::{
+        dispatch::leases::lease::Relation, job::view::JobView, lifecycle::estimate::Figures,
+    },
 };
 use std::time::Duration;
 

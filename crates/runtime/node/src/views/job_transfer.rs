@@ -8,7 +8,7 @@ use pocketmesh_api::{
 use pocketmesh_host::transfer;
 use pocketmesh_io::{Activity, now};
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::{Input, Uploading, compute::jobs::view::JobView};
+use pocketmesh_protocol::{Input, Uploading, compute::job::view::JobView};
 use std::time::Duration;
 
 /// A younger job has no rate yet.

@@ -6,7 +6,10 @@ use pocketmesh_api::{Finding, trust::Lender};
 use pocketmesh_home::Size;
 use pocketmesh_protocol::{
     Peer,
-    compute::jobs::{devices::Obstacle, lease::Relation, view::JobView},
+    compute::{
+        dispatch::{leases::lease::Relation, native::devices::Obstacle},
+        job::view::JobView,
+    },
 };
 use pocketmesh_types::{JobSpec, Native, PeerId, text::count};
 

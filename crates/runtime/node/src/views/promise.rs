@@ -10,16 +10,14 @@ use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
     AnswerRisk, Peer, TrustOptions,
     compute::{
-        jobs::{
-            groups::Census,
-            pairs::Paired,
-            plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
-            view::JobView,
-        },
+        job::view::JobView,
+        jobs::pairs::Paired,
         status::Summary,
         verification::{
-            cross_checks::Level,
-            sizing::{self, AuditedBy, Ppm},
+            audit::sizing::{self, AuditedBy, Ppm},
+            cross_checks::tolerance::Level,
+            groups::Census,
+            plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
         },
     },
     reputation::Windows,

@@ -11,8 +11,10 @@ use crate::compute::job_notes::of_end;
 use pocketmesh_api::{Finding, reason::job};
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_home::Size;
-use pocketmesh_protocol::compute::jobs::estimate::Bottleneck;
-use pocketmesh_protocol::compute::status::{Refused, WaitReason};
+use pocketmesh_protocol::compute::{
+    lifecycle::estimate::Bottleneck,
+    status::{Refused, WaitReason},
+};
 use pocketmesh_types::text::{count, span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 

@@ -10,7 +10,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_home::grants::WrongResult;
 use pocketmesh_native::loans::Loan;
-use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
+use pocketmesh_protocol::{Peer, compute::job::view::JobView};
 use pocketmesh_types::{PeerId, text::count};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -5,7 +5,7 @@ use pocketmesh_api::{Account, Estimate, ServiceTurnover, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
 use pocketmesh_protocol::{
     Peer,
-    compute::jobs::{reduction::Reduction, view::JobView},
+    compute::{job::view::JobView, jobs::reduction::Reduction},
     settlement::Meters,
 };
 use pocketmesh_types::{Credits, PeerId, Price, Relayed, Service, Work};

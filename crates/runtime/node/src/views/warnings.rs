@@ -8,7 +8,7 @@ use crate::compute::{
     results::Results,
 };
 use pocketmesh_api::{Finding, Retracted, reason};
-use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
+use pocketmesh_protocol::{Peer, compute::job::view::JobView};
 use pocketmesh_types::{
     RangeSet,
     text::{count, quoted},

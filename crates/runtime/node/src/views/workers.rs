@@ -7,7 +7,7 @@ use crate::{
 use pocketmesh_api::{WorkerRow, WorkerState};
 use pocketmesh_protocol::{
     Peer,
-    compute::{jobs::view::JobView, status::WorkerView},
+    compute::{job::view::JobView, status::WorkerView},
 };
 use pocketmesh_types::{Credits, PeerId};
 use std::collections::BTreeMap;

@@ -1,10 +1,11 @@
 //! What running jobs have decided, on its way to the disk. specs/protocol/jobs.md §2.
 
-use super::{job::Job, table::Table, view::JobView};
+use super::table::Table;
 use crate::{
     compute::{
         End, Record,
-        verification::windows::{Window, WindowId},
+        job::{Job, view::JobView},
+        verification::audit::batches::{Window, WindowId},
     },
     context::Context,
     effect::Reply,

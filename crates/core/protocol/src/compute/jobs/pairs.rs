@@ -16,7 +16,7 @@ pub enum Paired {
 
 impl Paired {
     /// What the stored summary of a job says.
-    pub(super) fn of(summary: &Summary) -> Self {
+    pub(crate) fn of(summary: &Summary) -> Self {
         match summary.regime {
             _ if summary.has_some_pairs => Self::Some,
             Regime::Middle if summary.is_cross_checked => Self::None,

@@ -1,10 +1,11 @@
 //! Takes the steps of reductions: after a job or a level has ended, and after a restart.
 //! specs/protocol/jobs.md §9.
 
-use super::{job::view::JobView, reduction::Reduction, table::Table};
+use super::{reduction::Reduction, table::Table};
 use crate::{
     compute::{
         Effect, End, Event, Executed, Gathered, NoOutcome, Record, ReduceError, RunId, Submission,
+        job::view::JobView,
         options::{JobOptions, Placement, ReduceSpec},
         status::Phase,
     },

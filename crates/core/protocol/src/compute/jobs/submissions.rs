@@ -1,11 +1,12 @@
 //! How a job begins: it is checked, and written to the journal. specs/protocol/jobs.md §2.
 
-use super::{
-    job::{Job, view::JobView},
-    table::Table,
-};
+use super::table::Table;
 use crate::{
-    compute::{AnswerRisk, Course, Record, Submission, options::Inputs},
+    compute::{
+        AnswerRisk, Course, Record, Submission,
+        job::{Job, view::JobView},
+        options::Inputs,
+    },
     context::Context,
     input::CommandId,
     record::RecordId,

@@ -1,8 +1,10 @@
 //! All jobs of this peer, which of them need attention, and what they share.
 
-use super::job::{Job, view::JobView};
 use crate::{
-    compute::{standing::Awards, turns::Turns},
+    compute::{
+        job::{Job, view::JobView},
+        market::{standing::Awards, turns::Turns},
+    },
     context::Context,
 };
 use alloc::{

@@ -11,10 +11,7 @@ use crate::{
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{
     FinalTask,
-    compute::{
-        Record,
-        jobs::{Jobs, view::JobView},
-    },
+    compute::{Record, job::view::JobView, jobs::Jobs},
 };
 use pocketmesh_types::{JobId, Outcome, RangeSet, TaskIndex};
 use std::{

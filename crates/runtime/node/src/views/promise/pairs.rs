@@ -4,11 +4,11 @@ use super::{error_of, expected, share};
 use pocketmesh_api::{CheckedBy, Promise};
 use pocketmesh_protocol::{
     compute::{
-        jobs::{
-            pairs::Paired,
+        jobs::pairs::Paired,
+        verification::{
+            audit::sizing::{self, AuditedBy, Ppm},
             plan::{AuditPlan, aim},
         },
-        verification::sizing::{self, AuditedBy, Ppm},
     },
     reputation::Windows,
 };

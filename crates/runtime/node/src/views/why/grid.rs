@@ -5,8 +5,8 @@
 
 use pocketmesh_api::{Grid, GridRange, TaskStage};
 use pocketmesh_protocol::compute::{
-    jobs::view::JobView,
-    verification::{Ballot, Stage},
+    job::view::JobView,
+    verification::task_state::{Ballot, Stage},
 };
 use pocketmesh_types::TaskIndex;
 use std::ops::Range;

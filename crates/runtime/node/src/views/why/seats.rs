@@ -3,7 +3,7 @@
 use super::grid;
 use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage};
 use pocketmesh_io::now;
-use pocketmesh_protocol::{FinalTask, compute::jobs::view::JobView};
+use pocketmesh_protocol::{FinalTask, compute::job::view::JobView};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, limits};
 use std::collections::{HashMap, VecDeque};
 

@@ -11,7 +11,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_protocol::{
     Peer,
-    compute::jobs::{lease::Relation, view::JobView},
+    compute::{dispatch::leases::lease::Relation, job::view::JobView},
 };
 use pocketmesh_types::{PeerId, Price, Via};
 use std::{

@@ -6,7 +6,7 @@
 
 use pocketmesh_protocol::{
     FinalTask,
-    compute::{Record, verification::audit::batches::WindowId},
+    compute::{Record, verification::audit::batches::BatchId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ struct Window {
 /// The windows of all jobs.
 #[derive(Debug, Default)]
 pub struct Journal {
-    windows: BTreeMap<JobId, BTreeMap<WindowId, Window>>,
+    windows: BTreeMap<JobId, BTreeMap<BatchId, Window>>,
 }
 
 impl Journal {
@@ -78,7 +78,7 @@ impl Journal {
     }
 
     /// How many results a window holds.
-    pub fn len_of(&self, job: &JobId, window: WindowId) -> usize {
+    pub fn len_of(&self, job: &JobId, window: BatchId) -> usize {
         self.windows
             .get(job)
             .and_then(|windows| windows.get(&window))
@@ -86,7 +86,7 @@ impl Journal {
     }
 
     /// The worker whose results a window holds.
-    pub fn owner_of(&self, job: &JobId, window: WindowId) -> Option<PeerId> {
+    pub fn owner_of(&self, job: &JobId, window: BatchId) -> Option<PeerId> {
         self.windows.get(job)?.get(&window)?.owner
     }
 }

@@ -204,7 +204,7 @@ fn stuck(world: &World, job: &JobId) -> Option<String> {
     let links = host.links.len();
     // The ballot of one open task says more than the number of open tasks.
     let ballot = view.and_then(|view| {
-        view.ballots()
+        view.task_states()
             .iter()
             .find(|(task, _)| !view.finals().contains(**task))
     });

@@ -10,7 +10,7 @@ use crate::{
     seen::Observation,
     truth::{Truth, index_of},
 };
-use pocketmesh_protocol::compute::{Record, verification::audit::batches::WindowId};
+use pocketmesh_protocol::compute::{Record, verification::audit::batches::BatchId};
 use pocketmesh_types::{JobId, TaskIndex};
 use pocketmesh_wire::Message;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,9 +28,9 @@ pub struct Cliques {
 #[derive(Debug, Default)]
 struct Job {
     /// The right results in the windows of members.
-    windows: BTreeMap<WindowId, Vec<TaskIndex>>,
+    windows: BTreeMap<BatchId, Vec<TaskIndex>>,
     /// The chance with which a lie may pass the last draw of each.
-    chances: BTreeMap<WindowId, f64>,
+    chances: BTreeMap<BatchId, f64>,
     run_outside: BTreeSet<TaskIndex>,
 }
 

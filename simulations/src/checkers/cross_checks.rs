@@ -9,7 +9,7 @@ use crate::{
 };
 use pocketmesh_protocol::compute::{
     Record,
-    verification::{audit::batches::WindowId, cross_checks::tolerance::Level},
+    verification::{audit::batches::BatchId, cross_checks::tolerance::Level},
 };
 use pocketmesh_types::{JobId, PeerId, Prefix, Route, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
@@ -24,11 +24,11 @@ pub struct CrossChecks {
 #[derive(Debug, Default)]
 struct Job {
     is_merged: bool,
-    owners: BTreeMap<WindowId, PeerId>,
-    order: VecDeque<WindowId>,
+    owners: BTreeMap<BatchId, PeerId>,
+    order: VecDeque<BatchId>,
     /// The level of each window's last draw.
-    levels: BTreeMap<WindowId, Level>,
-    results: BTreeMap<WindowId, Vec<TaskIndex>>,
+    levels: BTreeMap<BatchId, Level>,
+    results: BTreeMap<BatchId, Vec<TaskIndex>>,
     voids: u32,
     /// Those of each verified address.
     voids_at: BTreeMap<Prefix, u32>,
@@ -58,7 +58,7 @@ impl Job {
     }
 
     /// What is wrong with a window that becomes final now.
-    fn fault_of(&mut self, window: WindowId, error: f64, saboteurs: f64) -> Option<&'static str> {
+    fn fault_of(&mut self, window: BatchId, error: f64, saboteurs: f64) -> Option<&'static str> {
         let level = self.levels.remove(&window)?;
         if self.order.pop_front() != Some(window) {
             return Some("before an earlier one");

@@ -16,10 +16,10 @@ use crate::{
     truth::{Truth, index_of},
 };
 use pocketmesh_ledger::{
+    payment_batches::Terms,
     record::{Content, Payment},
-    slices::Terms,
 };
-use pocketmesh_protocol::compute::{Record, verification::audit::batches::WindowId};
+use pocketmesh_protocol::compute::{Record, verification::audit::batches::BatchId};
 use pocketmesh_types::{JobId, LeaseId, PeerId, RangeSet, Tariff, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope, message::Claim};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,13 +33,13 @@ pub struct Exposure {
     unpaid: BTreeMap<LeaseId, BTreeSet<TaskIndex>>,
     claimed: BTreeMap<LeaseId, RangeSet>,
     /// Results in windows that are neither final nor void, with their worker and window.
-    held: BTreeMap<JobId, BTreeMap<TaskIndex, (PeerId, WindowId)>>,
+    held: BTreeMap<JobId, BTreeMap<TaskIndex, (PeerId, BatchId)>>,
     /// Results that an audit confirmed.
     audited: BTreeSet<(JobId, TaskIndex)>,
     /// Results that a worker claimed beside another, who delivered them.
     beside: BTreeSet<(JobId, TaskIndex, PeerId)>,
     /// How many results each worker was paid for before their window was final.
-    ahead: BTreeMap<(JobId, PeerId), BTreeMap<WindowId, u64>>,
+    ahead: BTreeMap<(JobId, PeerId), BTreeMap<BatchId, u64>>,
     most_unpaid: usize,
     most_ahead: u64,
 }
@@ -152,7 +152,7 @@ impl Exposure {
         }
     }
 
-    fn close(&mut self, job: JobId, is_meant: impl Fn(PeerId, WindowId) -> bool) {
+    fn close(&mut self, job: JobId, is_meant: impl Fn(PeerId, BatchId) -> bool) {
         if let Some(held) = self.held.get_mut(&job) {
             held.retain(|_, (owner, window)| !is_meant(*owner, *window));
         }

@@ -26,7 +26,7 @@ pub struct Queues {
 
 impl Queues {
     fn job(&mut self, at: u32, job: JobView<'_>, violations: &mut Violations) {
-        self.ballots = self.ballots.max(job.ballots().len());
+        self.ballots = self.ballots.max(job.task_states().len());
         let granted = job.leases().len();
         let open = (granted + 1) * OPEN_PER_LEASE;
         if granted > LEASES_KEPT + limits::LEASES_PER_JOB_MAX
@@ -34,8 +34,13 @@ impl Queues {
         {
             violations.add(|| format!("peer {at}: a job with {granted} leases"));
         }
-        if job.ballots().len() > open {
-            violations.add(|| format!("peer {at}: a job with {} open tasks", job.ballots().len()));
+        if job.task_states().len() > open {
+            violations.add(|| {
+                format!(
+                    "peer {at}: a job with {} open tasks",
+                    job.task_states().len()
+                )
+            });
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::{
 };
 use pocketmesh_protocol::compute::{
     Record,
-    verification::audit::{batches::WindowId, pools::Round, sizing},
+    verification::audit::{batches::BatchId, pools::Round, sizing},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;
@@ -35,7 +35,7 @@ struct Drawn {
     /// Whether the window accepts no more results.
     is_closed: bool,
     /// Its pool, until the first window of that is final.
-    pool: Option<WindowId>,
+    pool: Option<BatchId>,
     /// Whether its audits are sized for more than this window.
     shares_tolerance: bool,
     /// Whether a window of its pool has become void since its last draw.
@@ -46,12 +46,12 @@ struct Drawn {
 #[derive(Debug, Default)]
 pub struct Windows {
     journal: Journal,
-    drawn: BTreeMap<(JobId, WindowId), Drawn>,
+    drawn: BTreeMap<(JobId, BatchId), Drawn>,
     /// Who has claimed a result of an audited job, until it is final. A second claim can serve as
     /// its audit. With restores, a final result may be held again, so its claims are kept.
     claimed: BTreeMap<(JobId, TaskIndex), BTreeSet<PeerId>>,
     /// The results with which each pool has closed.
-    pooled: BTreeMap<(JobId, WindowId), usize>,
+    pooled: BTreeMap<(JobId, BatchId), usize>,
     finals: u64,
     voided: u64,
     results: u64,
@@ -62,7 +62,7 @@ impl Windows {
     fn on_drawn(
         &mut self,
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         draw: Draw<'_>,
         violations: &mut Violations,
     ) {
@@ -123,9 +123,9 @@ impl Windows {
         }
     }
 
-    fn of_job(&mut self, job: &JobId) -> impl Iterator<Item = (&(JobId, WindowId), &mut Drawn)> {
+    fn of_job(&mut self, job: &JobId) -> impl Iterator<Item = (&(JobId, BatchId), &mut Drawn)> {
         self.drawn
-            .range_mut((*job, WindowId(0))..=(*job, WindowId(u32::MAX)))
+            .range_mut((*job, BatchId(0))..=(*job, BatchId(u32::MAX)))
     }
 
     /// When the first window of a pool becomes final, the whole pool must have passed a sample that
@@ -134,7 +134,7 @@ impl Windows {
         &mut self,
         truth: &Truth,
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         violations: &mut Violations,
     ) {
         let pool = self.drawn.get(&(job, window)).and_then(|drawn| drawn.pool);
@@ -170,7 +170,7 @@ impl Windows {
         &mut self,
         truth: &Truth,
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         violations: &mut Violations,
     ) {
         self.finals += 1;
@@ -252,7 +252,7 @@ impl Windows {
                 self.on_window_final(truth, *job, *window, violations)
             }
             Record::Refuted { job, worker, .. } | Record::BrokeOff { job, worker } => {
-                let pools: Vec<WindowId> = self
+                let pools: Vec<BatchId> = self
                     .of_job(job)
                     .filter_map(|(_, drawn)| drawn.pool.filter(|_| drawn.owner == Some(*worker)))
                     .collect();

@@ -1,6 +1,6 @@
 //! Jobs whose results are audited after delivery, with the real state machine of audit windows.
 //!
-//! The model decides who gets a seat, which results are wrong, and who audits. [`Windows`] decides
+//! The model decides who gets a seat, which results are wrong, and who audits. [`AuditBatches`] decides
 //! when a window is closed, what is drawn, when it is final, and what a void removes.
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::rng::SimRng;
 use pocketmesh_protocol::compute::verification::audit::{
-    batches::{WindowId, Windows},
+    batches::{AuditBatches, BatchId},
     sizing::AuditedBy,
 };
 use pocketmesh_types::{PeerId, RangeSet};
@@ -96,12 +96,12 @@ struct Job<'a> {
     plan: &'a Plan,
     rng: &'a mut SimRng,
     tally: &'a mut Tally,
-    windows: Windows,
+    windows: AuditBatches,
     honest: u32,
     saboteurs: Vec<Saboteur>,
     names: u32,
     todo: Vec<Range<u32>>,
-    open: BTreeMap<WindowId, OpenWindow>,
+    open: BTreeMap<BatchId, OpenWindow>,
     finals: RangeSet,
 }
 
@@ -125,7 +125,7 @@ impl<'a> Job<'a> {
             plan,
             rng,
             tally,
-            windows: Windows::default(),
+            windows: AuditBatches::default(),
             honest: WORKERS - count,
             saboteurs,
             names: WORKERS + count,
@@ -144,7 +144,7 @@ impl<'a> Job<'a> {
                 self.deliver(tasks);
             }
             self.audit();
-            let passed: Vec<WindowId> = self.open.keys().copied().collect();
+            let passed: Vec<BatchId> = self.open.keys().copied().collect();
             passed.into_iter().for_each(|id| self.make_final(id));
         }
         assert!(
@@ -191,7 +191,7 @@ impl<'a> Job<'a> {
         // The seed of this draw. Nobody knows it in advance, unless that is the planted mistake.
         let seed = self.rng.bits();
         let k = self.plan.k;
-        let draw = |windows: &mut Windows| {
+        let draw = |windows: &mut AuditBatches| {
             let mut rng = SimRng::new(seed, "draw");
             windows.draw(id, k, |bound| rng.below(u64::from(bound)) as u32)
         };
@@ -251,7 +251,7 @@ impl<'a> Job<'a> {
 
     /// Audits all open windows in parallel, one result of each at a time.
     fn audit(&mut self) {
-        let ids: Vec<WindowId> = self.open.keys().copied().collect();
+        let ids: Vec<BatchId> = self.open.keys().copied().collect();
         for at in 0..self.plan.k.min(self.plan.n) as usize {
             for id in &ids {
                 let Some(open) = self.open.get(id) else {
@@ -265,7 +265,7 @@ impl<'a> Job<'a> {
     }
 
     /// Handles the outcome of one audit.
-    fn on_audit(&mut self, id: WindowId, task: u32, is_wrong: bool) {
+    fn on_audit(&mut self, id: BatchId, task: u32, is_wrong: bool) {
         let owner = self.open[&id].owner;
         let is_by_saboteur = owner >= WORKERS;
         let by_seat = self.plan.by == AuditedBy::Workers;
@@ -313,7 +313,7 @@ impl<'a> Job<'a> {
     }
 
     /// The planted mistake: only the one result is corrected.
-    fn correct(&mut self, id: WindowId, task: u32) {
+    fn correct(&mut self, id: BatchId, task: u32) {
         self.windows.agree(id, task);
         let open = self.open.get_mut(&id).expect("the window is open");
         open.wrong.retain(|&wrong| wrong != task);
@@ -322,7 +322,7 @@ impl<'a> Job<'a> {
     /// Voids all windows of a worker that was caught; their tasks are done again. The worker leaves
     /// or takes a new identity.
     fn void(&mut self, name: u32) {
-        for (id, window) in self.windows.void(&peer(name)) {
+        for (id, window) in self.windows.invalidate(&peer(name)) {
             let open = self.open.remove(&id).expect("the window is open");
             assert!(
                 window
@@ -353,7 +353,7 @@ impl<'a> Job<'a> {
         self.names += 1;
     }
 
-    fn make_final(&mut self, id: WindowId) {
+    fn make_final(&mut self, id: BatchId) {
         let window = self
             .windows
             .take_passed(id)

@@ -13,7 +13,7 @@ use pocketmesh_protocol::{
         groups::Census,
         plan::AuditPlan,
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use pocketmesh_types::{Auditors, Policy, Prefix};
 
@@ -101,8 +101,8 @@ impl Cell {
         let owners = ["ana", "ben"].map(|name| Some(Prefix::of_owner(name)));
         let census = Census::of(owners.into_iter().cycle().take(WORKERS as usize));
         let mut plan = AuditPlan::new(n * WORKERS, Policy::Audited(target), false);
-        plan.regroup(Windows::default(), census);
-        let sample = plan.sample(Windows::default(), census.workers, n, target);
+        plan.regroup(BatchCounts::default(), census);
+        let sample = plan.sample(BatchCounts::default(), census.workers, n, target);
         let by = if sample.is_own {
             AuditedBy::Requester
         } else {

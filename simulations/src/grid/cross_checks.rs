@@ -6,7 +6,7 @@
 use super::tally::{Estimate, Tally};
 use crate::rng::SimRng;
 use pocketmesh_protocol::compute::verification::{
-    audit::batches::{Window, WindowId, Windows},
+    audit::batches::{AuditBatch, AuditBatches, BatchId},
     cross_checks::tolerance::{Checkers, CrossChecks, Level, Odds, Tolerance},
     plan::aim,
 };
@@ -112,7 +112,7 @@ pub fn table(jobs: u32, seed: u64, mut print: impl FnMut(&str)) -> bool {
 struct Job {
     tasks: u32,
     plant: Option<Plant>,
-    windows: Windows,
+    windows: AuditBatches,
     checks: CrossChecks,
     /// The friends that have confirmed each lie. `None` once it has an honest checker.
     friends: BTreeMap<TaskIndex, Option<u8>>,
@@ -177,7 +177,7 @@ impl Job {
         self.draw(window, rng);
     }
 
-    fn draw(&mut self, window: WindowId, rng: &mut SimRng) {
+    fn draw(&mut self, window: BatchId, rng: &mut SimRng) {
         let aim = aim(Default::default(), Target::default());
         let first = Level::first(self.tasks);
         let level = self.checks.level().unwrap_or(first);
@@ -214,7 +214,7 @@ impl Job {
     }
 
     fn release(&mut self) {
-        let has_passed = |id| self.windows.get(id).is_some_and(Window::has_passed);
+        let has_passed = |id| self.windows.get(id).is_some_and(AuditBatch::has_passed);
         let released = if self.plant == Some(Plant::NoOrder) {
             let all = self.windows.iter().map(|(id, _)| id);
             all.filter(|&id| has_passed(id)).collect()
@@ -228,19 +228,19 @@ impl Job {
         }
     }
 
-    fn void(&mut self, window: WindowId, owner: &PeerId) {
+    fn void(&mut self, window: BatchId, owner: &PeerId) {
         self.voids += 1;
         if self.plant == Some(Plant::DrawnEarly) {
             // The cheat has seen the honest checker, and delivered the right result.
             self.windows.remove(window);
             self.checks.remove(window, owner);
         } else {
-            let void = self.windows.void(owner);
+            let void = self.windows.invalidate(owner);
             if self.plant == Some(Plant::NoRaise) {
                 void.iter()
                     .for_each(|(id, _)| self.checks.remove(*id, owner));
             } else {
-                self.checks.on_void(owner);
+                self.checks.on_invalidated(owner);
             }
         }
     }

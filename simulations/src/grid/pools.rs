@@ -6,7 +6,7 @@
 use super::{audits::peer, cell::Cell, tally::Tally};
 use crate::rng::SimRng;
 use pocketmesh_protocol::compute::verification::audit::{
-    batches::{WindowId, Windows},
+    batches::{AuditBatches, BatchId},
     pools::{self, Draw, Pools},
     sizing::Ppb,
 };
@@ -28,7 +28,7 @@ pub fn run(cell: &Cell, n: u32, error: Ppb, windows: u32, rng: &mut SimRng) -> T
             n,
             error,
             saboteurs: (WORKERS * cell.saboteurs.0).div_ceil(1_000_000),
-            windows: Windows::default(),
+            windows: AuditBatches::default(),
             pools: Pools::default(),
             wrong: BTreeSet::new(),
         };
@@ -47,7 +47,7 @@ struct Job {
     error: Ppb,
     /// They have the first windows of a pool.
     saboteurs: u32,
-    windows: Windows,
+    windows: AuditBatches,
     pools: Pools,
     wrong: BTreeSet<u32>,
 }
@@ -90,7 +90,7 @@ impl Job {
         passed
     }
 
-    fn deliver(&mut self, count: u32) -> Vec<WindowId> {
+    fn deliver(&mut self, count: u32) -> Vec<BatchId> {
         let place =
             |nth: u32| Some(nth.checked_rem(self.saboteurs)? * self.n + nth / self.saboteurs);
         self.wrong = (0..cheat(self.n, self.error)).filter_map(place).collect();
@@ -106,8 +106,8 @@ impl Job {
         tally.all += draw.tasks.len() as u64;
         if let Some(task) = draw.tasks.iter().find(|task| self.wrong.contains(task)) {
             tally.decisions += 1;
-            for (id, window) in self.windows.void(&peer(task / self.n)) {
-                self.pools.on_void(id, &window);
+            for (id, window) in self.windows.invalidate(&peer(task / self.n)) {
+                self.pools.on_invalidated(id, &window);
             }
         }
         for &task in &draw.tasks {

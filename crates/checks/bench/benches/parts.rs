@@ -3,7 +3,7 @@
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::books::{Account, Book, Books, Series, Transfer};
-use pocketmesh_protocol::compute::{market::auction, verification::audit::batches::Windows};
+use pocketmesh_protocol::compute::{market::auction, verification::audit::batches::AuditBatches};
 use pocketmesh_sandbox::{Config, Contents, Engine, Task};
 use pocketmesh_types::{
     BlobId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, OfferId, Outcome, Output, PeerId,
@@ -105,7 +105,7 @@ fn window(criterion: &mut Criterion) {
     tasks.sort_by_cached_key(|&task| hash(task));
     criterion.bench_function("window/10,000 results, 100 audits", |b| {
         b.iter(|| {
-            let mut windows = Windows::default();
+            let mut windows = AuditBatches::default();
             let id = windows.of(PeerId([1; 32]));
             for &task in &tasks {
                 windows.deliver(id, task..task + 1);

@@ -19,9 +19,9 @@ pub use standing::Standing;
 use crate::{
     agreements::Agreements,
     books::{Account, Book, Books, Refused, ReservationId, Series, Transfer},
+    channels::{Broken, Channel, Step},
     debts::Debts,
     driver::Dealings,
-    lanes::{Broken, Lane, Step},
     record::{Debtor, Entry, Opened},
     seats::{Seats, Taken},
 };
@@ -48,9 +48,9 @@ pub struct Accounts {
     books: Books,
     /// Lanes of vouchers that we gave, by payee and lane, each with the amount that was
     /// acknowledged.
-    given: BTreeMap<PeerId, BTreeMap<u32, (Lane, Credits)>>,
+    given: BTreeMap<PeerId, BTreeMap<u32, (Channel, Credits)>>,
     /// Lanes of vouchers that we received, by client and lane.
-    received: BTreeMap<PeerId, BTreeMap<u32, Lane>>,
+    received: BTreeMap<PeerId, BTreeMap<u32, Channel>>,
     seats: Seats,
     agreements: Agreements,
     debts: Debts,
@@ -202,7 +202,7 @@ impl Accounts {
     }
 
     /// Our lane of vouchers to `payee`, and the amount that it has acknowledged.
-    pub fn given(&self, payee: &PeerId, lane: pocketmesh_types::Lane) -> (Lane, Credits) {
+    pub fn given(&self, payee: &PeerId, lane: pocketmesh_types::Lane) -> (Channel, Credits) {
         self.given
             .get(payee)
             .and_then(|lanes| lanes.get(&lane.0))
@@ -211,7 +211,7 @@ impl Accounts {
     }
 
     /// The lane of vouchers that `client` gave us.
-    pub fn received(&self, client: &PeerId, lane: pocketmesh_types::Lane) -> Lane {
+    pub fn received(&self, client: &PeerId, lane: pocketmesh_types::Lane) -> Channel {
         self.received
             .get(client)
             .and_then(|lanes| lanes.get(&lane.0))
@@ -311,7 +311,7 @@ impl Accounts {
     }
 
     /// The lane of a voucher, by us or to us, as far as we know it.
-    fn lane_of(&self, voucher: &Voucher) -> Result<Lane, Wrong> {
+    fn lane_of(&self, voucher: &Voucher) -> Result<Channel, Wrong> {
         let Voucher {
             client,
             payee,
@@ -358,7 +358,7 @@ impl Accounts {
     fn enter_given(
         &mut self,
         payment: &Opened,
-        next: (Lane, Credits),
+        next: (Channel, Credits),
         added: Credits,
     ) -> Result<Applied, Wrong> {
         let Voucher { payee, lane, .. } = payment.voucher;
@@ -375,7 +375,7 @@ impl Accounts {
     fn enter_received(
         &mut self,
         payment: &Opened,
-        next: Lane,
+        next: Channel,
         added: Credits,
     ) -> Result<Applied, Wrong> {
         let Voucher { client, lane, .. } = payment.voucher;
@@ -406,7 +406,7 @@ impl Accounts {
         let totals = totals_of(payment)?;
         let is_ours = voucher.client == self.me;
         if !is_ours && !self.received.contains_key(&voucher.client) {
-            lane = Lane::resumed(voucher, &totals);
+            lane = Channel::resumed(voucher, &totals);
         }
         let step = lane.step(voucher, &totals)?;
         if let Step::Next(next, added) = &step {

@@ -1,8 +1,8 @@
 //! Accounts between peers, and the format of the journal that records them.
 //!
 //! - [`books`] holds the accounts in double entry.
-//! - [`lanes`] checks cumulative vouchers: each must follow from the one before.
-//! - [`slices`] decides when a result is paid, for the client and for the worker.
+//! - [`channels`] checks cumulative vouchers: each must follow from the one before.
+//! - [`payment_batches`] decides when a result is paid, for the client and for the worker.
 //! - [`seats`] and [`agreements`] see that no task and no unit of a service is paid twice.
 //! - [`accounts`] folds the journal's [`record`]s into all of the above.
 //! - [`audit`] repeats that fold from the journal alone and checks every signature.
@@ -19,14 +19,14 @@ pub mod accounts;
 pub mod agreements;
 pub mod audit;
 pub mod books;
+pub mod channels;
 mod debts;
 pub mod driver;
 pub mod journal;
-pub mod lanes;
+pub mod payment_batches;
 pub mod priority;
 pub mod record;
 pub mod seats;
-pub mod slices;
 
 pub use accounts::Accounts;
 pub use audit::Audit;

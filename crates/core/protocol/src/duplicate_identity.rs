@@ -15,11 +15,11 @@ const REMEMBERED: Duration = Duration::from_secs(600);
 
 /// Whether another device has this peer's identity.
 #[derive(Debug, Default)]
-pub struct Double {
+pub struct DuplicateIdentity {
     heard: Option<Instant>,
 }
 
-impl Double {
+impl DuplicateIdentity {
     /// We hear gossip in our own name. Another device has said it, unless it is older than our
     /// start, or a neighbour repeats our own words.
     pub fn hear(&mut self, context: &Context, message: &Verified<Message>) {

@@ -155,7 +155,7 @@ pub fn review(me: PeerId, grants: &BTreeSet<Grant>, known: &Known, mesh: &Member
     let members = mesh.members();
     let has_returned = |(peer, member): &(&PeerId, &Member)| {
         known.devices.get(peer).is_some_and(|seen| {
-            seen.owner != member.place.owner || !mesh.roll().holds(seen.ticket, **peer)
+            seen.owner != member.place.owner || !mesh.member_list().holds(seen.ticket, **peer)
         })
     };
     let returned = members.iter().filter(has_returned).map(|(peer, _)| peer);

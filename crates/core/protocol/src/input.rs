@@ -127,7 +127,7 @@ pub enum Input {
         contacts: Vec<Bytes>,
     },
     /// A neighbour says that another device has our identity. It is shown, and decides nothing.
-    Double,
+    DuplicateIdentity,
     /// The blobs that we have sent to a peer.
     Sent {
         peer: PeerId,

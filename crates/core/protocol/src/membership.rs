@@ -15,13 +15,13 @@ mod theft;
 
 pub use admin::Refusal;
 pub use guests::Person;
-pub use member_list::{Place, Rejected, Roll, Vacancy};
+pub use member_list::{MemberList, Place, Rejected, Vacancy};
 pub use members::{Member, Members};
 pub use owners::{Owner, Owners};
 pub use seam::{Command, Effect, Input, Papers, Record};
 
 use crate::{context::Context, effect::Reply, input::CommandId, record::RecordId};
-use admin::Officer;
+use admin::Admin;
 use alloc::{
     collections::BTreeMap,
     string::{String, ToString},
@@ -34,30 +34,30 @@ use pocketmesh_wire::{
     membership::{Fact, Pass, Statement},
     message::{MeshDigest, MeshStatements, Sighting},
 };
-use presence::Sightings;
+use presence::Presence;
 
 /// What an officer signs by itself, once the roll has taken these statements.
-type Duty = fn(&Officer<'_>, &[Statement]) -> Vec<Statement>;
+type Duty = fn(&Admin<'_>, &[Statement]) -> Vec<Statement>;
 
 /// After this time with a neighbour, all of its roll has arrived, even on a slow line. *Guess*.
 const MERGED_AFTER: Duration = Duration::from_secs(300);
 
 /// This peer as a member of a closed mesh.
 ///
-/// Every member has the whole [`Roll`]. Two that connect send each other the parts in which their
+/// Every member has the whole [`MemberList`]. Two that connect send each other the parts in which their
 /// rolls differ, and a statement that is new to a member goes on to all its neighbours.
 ///
 /// A statement of others counts at once, before it is on disk: a removal must not wait for a full
 /// disk, and after a crash the neighbours bring it back. Only the reply to a command waits.
 #[derive(Debug)]
 pub struct Membership {
-    roll: Roll,
+    roll: MemberList,
     members: Members,
     names: BTreeMap<PeerId, String>,
     digest: MeshDigest,
     /// `None` until the journal is replayed.
     papers: Option<Papers>,
-    sightings: Sightings,
+    sightings: Presence,
     /// When each neighbour's digest was answered. It gets one answer for each connection.
     compared: BTreeMap<PeerId, Instant>,
     /// Whether this device has been let in. Until then nothing goes to the journal, whose roll would
@@ -73,14 +73,14 @@ impl Membership {
     pub fn of(slot: &mut Option<Self>, mesh: PeerId) -> &mut Self {
         slot.take_if(|other| other.roll.mesh() != mesh);
         slot.get_or_insert_with(|| {
-            let roll = Roll::new(mesh);
+            let roll = MemberList::new(mesh);
             Self {
                 digest: roll.digest(),
                 roll,
                 members: Members::default(),
                 names: BTreeMap::new(),
                 papers: None,
-                sightings: Sightings::default(),
+                sightings: Presence::default(),
                 compared: BTreeMap::new(),
                 is_inside: false,
                 replies: BTreeMap::new(),
@@ -89,7 +89,7 @@ impl Membership {
         })
     }
 
-    pub fn roll(&self) -> &Roll {
+    pub fn member_list(&self) -> &MemberList {
         &self.roll
     }
 
@@ -112,13 +112,13 @@ impl Membership {
     }
 
     /// Whether this device can invite and remove members.
-    pub fn is_officer(&self) -> bool {
-        self.officer().is_ok()
+    pub fn is_admin(&self) -> bool {
+        self.admin().is_ok()
     }
 
     /// Whether this device has the key of the mesh.
     pub fn is_founder(&self) -> bool {
-        let officer = self.officer();
+        let officer = self.admin();
         officer.is_ok_and(|officer| officer.key.peer() == self.roll.mesh())
     }
 
@@ -252,7 +252,7 @@ impl Membership {
         self.sightings.on_wall_clock(context);
         let mut times = self.compared.values();
         if times.any(|at| context.now.since(*at) >= MERGED_AFTER)
-            && let Ok(officer) = self.officer()
+            && let Ok(officer) = self.admin()
         {
             let closings = officer.close_expired(context.wall());
             // A roll that is full takes no entry either.
@@ -313,10 +313,10 @@ impl Membership {
     }
 
     pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
-        let officer = self.officer();
+        let officer = self.admin();
         let now = context.wall();
-        let change = |decide: &dyn Fn(&Officer<'_>) -> Result<Vec<Statement>, Refusal>| {
-            let officer = self.officer()?;
+        let change = |decide: &dyn Fn(&Admin<'_>) -> Result<Vec<Statement>, Refusal>| {
+            let officer = self.admin()?;
             let statements = officer.keeping_removed(decide(&officer)?);
             Ok((officer.noting_places(statements), Reply::MeshUpdated))
         };
@@ -371,15 +371,15 @@ impl Membership {
         }
     }
 
-    fn officer(&self) -> Result<Officer<'_>, Refusal> {
-        let papers = self.papers.as_ref().ok_or(Refusal::NoOfficer)?;
+    fn admin(&self) -> Result<Admin<'_>, Refusal> {
+        let papers = self.papers.as_ref().ok_or(Refusal::NoAdmin)?;
         let me = papers.device.peer();
         let key = match &papers.founder {
             Some(key) if key.peer() == self.roll.mesh() => key,
             _ if self.roll.is_deputy(&me) => &papers.device,
-            _ => return Err(Refusal::NoOfficer),
+            _ => return Err(Refusal::NoAdmin),
         };
-        Ok(Officer {
+        Ok(Admin {
             roll: &self.roll,
             members: &self.members,
             me,
@@ -418,7 +418,7 @@ impl Membership {
             |officer, heard| officer.close_after_thefts(heard),
         ];
         for duty in duties {
-            let signed = self.officer().map(|it| duty(&it, &news[..heard]));
+            let signed = self.admin().map(|it| duty(&it, &news[..heard]));
             let signed = signed.unwrap_or_default().into_iter();
             news.extend(signed.filter(|it| self.roll.add(it).is_ok()));
         }

@@ -11,7 +11,7 @@ use crate::{
     clocks::Clocks,
     compute, consent,
     context::{Config, Context},
-    duplicate_identity::Double,
+    duplicate_identity::DuplicateIdentity,
     effect::{Effect, Reply},
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
@@ -78,7 +78,7 @@ const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 pub struct Peer {
     context: Context,
     clocks: Clocks,
-    double: Double,
+    duplicate_identity: DuplicateIdentity,
     fleet: Fleet,
     /// `None` in an open mesh.
     membership: Option<Membership>,
@@ -92,7 +92,7 @@ impl Peer {
         Self {
             context: Context::new(config),
             clocks: Clocks::default(),
-            double: Double::default(),
+            duplicate_identity: DuplicateIdentity::default(),
             fleet: Fleet::default(),
             membership: None,
             compute: compute::State::default(),
@@ -150,7 +150,7 @@ impl Peer {
     pub fn checkpoint(&self, jobs: &BTreeSet<JobId>) -> (Vec<Content>, Record) {
         let reputation = &self.context.reputation;
         let seen = compute::Record::Reputation {
-            windows: reputation.windows(),
+            windows: reputation.batch_counts(),
             peers: reputation.remembered(),
         };
         (self.context.settlement.checkpoint(jobs), seen.into())
@@ -214,7 +214,7 @@ impl Peer {
                 self.compute.on_fetched(&mut self.context, item, found)
             }
             Input::Mesh { peers, contacts } => self.on_mesh(peers, contacts),
-            Input::Double => self.double.notice(self.context.now),
+            Input::DuplicateIdentity => self.duplicate_identity.notice(self.context.now),
             Input::NoRoom(item) => self.compute.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
             Input::Stored { record } => self.on_stored(record),
@@ -349,7 +349,7 @@ impl Peer {
     /// In a mesh whose members give to each other, a device does so until its owner sets a price.
     fn review_giving(&mut self) {
         let mut membership = self.membership.iter();
-        let has_gifts = membership.any(|it| it.roll().has_gifts());
+        let has_gifts = membership.any(|it| it.member_list().has_gifts());
         let is_giving = has_gifts && self.context.admission.has_no_price;
         self.context.settlement.set_giving(is_giving);
     }
@@ -501,7 +501,7 @@ impl Peer {
         let context = &mut self.context;
         self.clocks.hear(context, &message);
         if message.signer == context.config.me {
-            self.double.hear(context, &message);
+            self.duplicate_identity.hear(context, &message);
         }
         self.compute.on_gossip(context, token, depth, message);
     }
@@ -584,6 +584,6 @@ fn removed_by(membership: &Membership, me: PeerId) -> fleet::Removed {
     let mut all = BTreeSet::from_iter(membership.members().barred());
     all.remove(&me);
     let mut stolen = all.clone();
-    stolen.retain(|peer| membership.roll().is_stolen(peer));
+    stolen.retain(|peer| membership.member_list().is_stolen(peer));
     fleet::Removed { all, stolen }
 }

@@ -48,7 +48,7 @@ pub struct Reputation {
     peers: BTreeMap<PeerId, Known>,
     /// Counts observations, to know which peer was seen last.
     clock: u64,
-    windows: Windows,
+    windows: BatchCounts,
     all: Totals,
     deliveries: Deliveries,
     /// The debtors that were sought in vain, and those that do not work for us.
@@ -145,13 +145,13 @@ struct Totals {
 
 /// How the audit windows of all peers ended, in thousandths of a full window.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Windows {
+pub struct BatchCounts {
     pub ended: u64,
     /// The part of them that was voided.
     pub voided: u64,
 }
 
-impl Windows {
+impl BatchCounts {
     /// The weight of a window with `results`, where a full one has `size`.
     pub fn weight(results: u32, size: u32) -> u64 {
         (u64::from(results) * 1_000 / u64::from(size.max(1))).min(1_000)
@@ -194,7 +194,7 @@ impl Reputation {
     }
 
     /// An audit window of a peer has ended. `weight` is in thousandths of a full window.
-    pub fn window_ended(&mut self, owner: PeerId, voided: bool, weight: u64) {
+    pub fn batch_ended(&mut self, owner: PeerId, voided: bool, weight: u64) {
         self.windows.ended += weight;
         self.windows.voided += if voided { weight } else { 0 };
         self.change(owner, |seen| {
@@ -256,7 +256,7 @@ impl Reputation {
     }
 
     /// How audit windows have ended so far.
-    pub fn windows(&self) -> Windows {
+    pub fn batch_counts(&self) -> BatchCounts {
         self.windows
     }
 
@@ -358,7 +358,7 @@ impl Reputation {
     }
 
     /// Replaces everything restored so far by what a checkpoint has recorded.
-    pub(crate) fn restore(&mut self, windows: Windows, peers: &[Remembered]) {
+    pub(crate) fn restore(&mut self, windows: BatchCounts, peers: &[Remembered]) {
         self.peers.clear();
         self.windows = windows;
         for peer in peers {

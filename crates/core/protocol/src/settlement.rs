@@ -50,9 +50,9 @@ use outgoing::{Outgoing, Sent};
 use pocketmesh_ledger::{
     Accounts, Entry, Record,
     driver::{Backing, Embedded},
+    payment_batches::{AuditBatchId, Payer, Row, Terms},
     priority::{Allowances, Applicant, Owner, Priority, Unpaid},
     record::{Content, Debtor, Open, Payment, Unreadable},
-    slices::{Payer, Row, Terms, WindowId},
 };
 use pocketmesh_types::{
     Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, Statement, Tariff, TaskIndex, limits,
@@ -158,9 +158,9 @@ impl State {
             if lost.is_some() {
                 // A voucher that we have lost may pay these debts. They go first, or else a crash
                 // could leave them in a journal that agrees with the payee.
-                self.granted.void_inherited(worker);
+                self.granted.invalidate_inherited(worker);
             }
-            for (job, void) in self.granted.take_void(worker) {
+            for (job, void) in self.granted.take_invalidated(worker) {
                 self.bookkeeper.forfeit(worker, job, &void);
             }
             if let Some(lost) = lost {
@@ -436,7 +436,7 @@ impl State {
 
     /// Registers a result that was delivered and belongs to an audit window. Its record reaches the
     /// disk before the payment for it.
-    pub fn on_delivered(&mut self, lease: &LeaseId, window: WindowId, row: Row) {
+    pub fn on_delivered(&mut self, lease: &LeaseId, window: AuditBatchId, row: Row) {
         self.granted
             .on_delivered(&self.bookkeeper, lease, window, row);
     }
@@ -460,7 +460,7 @@ impl State {
         &mut self,
         job: JobId,
         worker: PeerId,
-        window: WindowId,
+        window: AuditBatchId,
         audits: &[TaskIndex],
         is_closed: bool,
     ) {
@@ -470,13 +470,13 @@ impl State {
     }
 
     /// An audit agreed with a result in a window.
-    pub fn on_agreed(&mut self, job: JobId, worker: PeerId, window: WindowId, task: TaskIndex) {
+    pub fn on_agreed(&mut self, job: JobId, worker: PeerId, window: AuditBatchId, task: TaskIndex) {
         self.granted
             .change(job, Some(worker), |payer| payer.on_agreed(window, task));
     }
 
     /// A window became final.
-    pub fn on_final(&mut self, job: JobId, worker: PeerId, window: WindowId) {
+    pub fn on_final(&mut self, job: JobId, worker: PeerId, window: AuditBatchId) {
         self.granted
             .change(job, Some(worker), |payer| payer.on_final(window));
     }
@@ -493,8 +493,8 @@ impl State {
     }
 
     /// A claim of this worker was refuted. It forfeits everything that is neither final nor paid.
-    pub fn on_void(&mut self, job: JobId, worker: PeerId) {
-        self.granted.on_void(job, worker);
+    pub fn on_invalidated(&mut self, job: JobId, worker: PeerId) {
+        self.granted.on_invalidated(job, worker);
     }
 
     /// Nothing more will be delivered for a job. It is closed once everything due is paid.

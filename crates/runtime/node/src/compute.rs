@@ -306,7 +306,7 @@ impl Compute {
     /// A spot check that agrees leaves no record, so the story learns of it here.
     fn count_spot_check(&mut self, run: RunId, outcome: &Outcome, jobs: &Jobs) {
         if let Some((job, task)) = jobs.task_of(&run)
-            && let Some(ballot) = jobs.get(&job).and_then(|job| job.ballots().get(&task))
+            && let Some(ballot) = jobs.get(&job).and_then(|job| job.task_states().get(&task))
             && ballot.is_spot_check()
         {
             for (_, worker) in ballot.agreeing(outcome) {
@@ -317,7 +317,7 @@ impl Compute {
 
     fn keep_outputs(&mut self, run: RunId, hold: Hold, peer: &Peer) {
         let jobs = peer.jobs();
-        if let Some((lease, task)) = peer.seat_of(run) {
+        if let Some((lease, task)) = peer.assignment_of(run) {
             self.leased.add_outputs(lease, task, hold);
         } else if let Some((job, _)) = jobs.task_of(&run) {
             if jobs.get(&job).is_some_and(JobView::is_running) {

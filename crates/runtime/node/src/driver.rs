@@ -515,7 +515,7 @@ impl Driver {
                 tracing::info!(%peer, ?via, "learned of a peer");
                 self.observer.found.add(peer, via);
             }
-            Event::Double => self.tell(Input::Double).await,
+            Event::Double => self.tell(Input::DuplicateIdentity).await,
             Event::Listings => self.on_listings().await,
             Event::Reachability => {
                 // The device may have left its Wi-Fi.

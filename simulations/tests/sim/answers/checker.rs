@@ -1,14 +1,14 @@
 //! The promises of "Can I believe an answer?" in specs/guides/sharing.md, while no two owners lie
 //! together.
 
-use super::world::{Conduct, Holder, Question};
+use super::world::{Conduct, Host, Question};
 
 /// The promise that a question has broken.
 pub fn check(question: &Question) -> Result<(), &'static str> {
     let Question { present, asked, .. } = question;
     let ensure = |holds: bool, promise| if holds { Ok(()) } else { Err(promise) };
     let Some(verdict) = &question.verdict else {
-        let is_unasked = |it: &Holder| {
+        let is_unasked = |it: &Host| {
             asked
                 .iter()
                 .all(|other| other.voter.owner != it.voter.owner)
@@ -19,7 +19,7 @@ pub fn check(question: &Question) -> Result<(), &'static str> {
         );
     };
     let answer = asked[verdict.answer];
-    let has_other_owner = |it: &Holder| it.voter.owner != answer.voter.owner;
+    let has_other_owner = |it: &Host| it.voter.owner != answer.voter.owner;
     match verdict.check.map(|index| asked[index]) {
         Some(check) => {
             ensure(has_other_owner(&check), "a check comes from another owner")?;

@@ -14,7 +14,7 @@ pub enum Conduct {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Holder {
+pub struct Host {
     pub voter: Voter,
     pub conduct: Conduct,
 }
@@ -22,19 +22,19 @@ pub struct Holder {
 /// What has become of one question.
 pub struct Question {
     /// All that could have answered.
-    pub present: Vec<Holder>,
+    pub present: Vec<Host>,
     /// Those that have, in their order.
-    pub asked: Vec<Holder>,
+    pub asked: Vec<Host>,
     pub verdict: Option<Verdict>,
 }
 
 pub struct World {
     rng: SimRng,
     /// Those that are not convicted.
-    holders: Vec<Holder>,
+    holders: Vec<Host>,
 }
 
-impl Holder {
+impl Host {
     pub fn vote(&self) -> Vote {
         let text = match self.conduct {
             Conduct::Lies => format!("a lie of {:?}", self.voter.owner),
@@ -64,7 +64,7 @@ impl World {
                 owner: Some(Prefix::V4([rng.index(5) as u8; 3])),
                 is_trusted: rng.index(10) == 0,
             };
-            Holder { voter, conduct }
+            Host { voter, conduct }
         };
         let holders = (0..count).map(&mut holder).collect();
         Self { rng, holders }
@@ -89,7 +89,7 @@ impl World {
             question.ask_another(judge);
         }
         question.verdict = loop {
-            match judge.tally(&Vec::from_iter(question.asked.iter().map(Holder::vote))) {
+            match judge.tally(&Vec::from_iter(question.asked.iter().map(Host::vote))) {
                 Tally::Final(verdict) => break Some(verdict),
                 Tally::Undecided if question.ask_another(judge) => {}
                 Tally::Undecided => break None,
@@ -108,7 +108,7 @@ impl Question {
     fn ask_another(&mut self, judge: &dyn Judge) -> bool {
         let earlier = Vec::from_iter(self.asked.iter().map(|it| it.voter));
         let is_free =
-            |it: &&Holder| !earlier.contains(&it.voter) && judge.may_vote(&it.voter, &earlier);
+            |it: &&Host| !earlier.contains(&it.voter) && judge.may_vote(&it.voter, &earlier);
         let next = self.present.iter().find(is_free).copied();
         self.asked.extend(next);
         next.is_some()

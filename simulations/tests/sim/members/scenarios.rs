@@ -348,7 +348,7 @@ fn an_officer_closes_an_invitation_some_time_after_it_has_expired() {
             .peer(ana)
             .membership()
             .unwrap()
-            .roll()
+            .member_list()
             .vacancies()
             .count()
     };

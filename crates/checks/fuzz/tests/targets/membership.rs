@@ -1,7 +1,7 @@
 //! `membership`: invitations, passes, and the statements of a closed mesh.
 
 use crate::targets::noise;
-use pocketmesh_protocol::membership::{Members, Roll};
+use pocketmesh_protocol::membership::{MemberList, Members};
 use pocketmesh_types::{Hash, PeerId, UnixTime};
 use pocketmesh_wire::{
     Key, Signer, Strict,
@@ -81,8 +81,8 @@ fn statement(&[kind, signer, ticket, peer]: &[u8; 4]) -> Statement {
     Statement::sign(&mesh(), fact, signer)
 }
 
-fn roll_of(statements: &[Statement]) -> Roll {
-    let mut roll = Roll::new(mesh());
+fn roll_of(statements: &[Statement]) -> MemberList {
+    let mut roll = MemberList::new(mesh());
     for statement in statements {
         // Most are rejected, which is the point.
         let _ = roll.add(statement);
@@ -91,7 +91,7 @@ fn roll_of(statements: &[Statement]) -> Roll {
     roll
 }
 
-fn check(roll: &Roll) {
+fn check(roll: &MemberList) {
     let statements = roll.statements_in(|_| true);
     let copy = roll_of(&statements);
     for statement in &statements {

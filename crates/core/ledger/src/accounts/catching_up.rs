@@ -6,7 +6,7 @@
 
 use super::{Accounts, Applied, Wrong, totals_of};
 use crate::{
-    lanes::{Broken, Lane},
+    channels::{Broken, Channel},
     record::{Debtor, Opened},
 };
 use pocketmesh_types::{Credits, Voucher};
@@ -50,7 +50,7 @@ impl Accounts {
             ..
         } = payment.voucher;
         match self.debtor_of(payment) {
-            Debtor::Them => self.enter_received(payment, Lane::at(&payment.voucher), added),
+            Debtor::Them => self.enter_received(payment, Channel::at(&payment.voucher), added),
             Debtor::Us => {
                 let next = self.given(&payee, lane).0.caught_up(&payment.voucher);
                 // The payee has shown the voucher, which is as good as an acknowledgement.

@@ -5,7 +5,7 @@ use super::{Accounts, Applied, Favours, Gift, Standing, Wrong};
 use crate::{
     agreements::PaidUntil,
     books::Sums,
-    lanes::Lane,
+    channels::Channel,
     record::{Content, Debtor, Payment},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
@@ -83,7 +83,7 @@ pub struct LaneState {
 }
 
 impl LaneState {
-    fn new(number: u32, lane: &Lane, acknowledged: Credits) -> Self {
+    fn new(number: u32, lane: &Channel, acknowledged: Credits) -> Self {
         let frontier = lane.frontier();
         Self {
             lane: number,
@@ -96,9 +96,9 @@ impl LaneState {
     }
 
     /// The lane, or `None` if no lane can have this state.
-    fn lane(&self) -> Option<Lane> {
+    fn lane(&self) -> Option<Channel> {
         let receipts = Frontier::from_peaks(self.receipts, self.peaks.clone())?;
-        Some(Lane::of(self.cumulative, receipts, self.root))
+        Some(Channel::of(self.cumulative, receipts, self.root))
     }
 }
 

@@ -5,7 +5,7 @@ use pocketmesh_ledger::{
     Accounts, Entry,
     accounts::{Applied, Favours, Gift, Wrong},
     books::{Account, Book, Books, Posted, Refused, ReservationId, Series, Transfer},
-    lanes::Broken,
+    channels::Broken,
     record::{Content, Debtor, Opened},
     seats::Taken,
 };

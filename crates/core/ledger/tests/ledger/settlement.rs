@@ -4,8 +4,8 @@
 use pocketmesh_ledger::{
     accounts::Standing,
     driver::{Embedded, WithVault},
+    payment_batches::{Dispute, Earner, Payer, PaymentBatch, Row, Terms},
     priority::{self, Allowances, Applicant, Credit, Priority, Rates, Unpaid},
-    slices::{Dispute, Earner, Payer, Row, Slice, Terms},
 };
 use pocketmesh_types::{
     Credits, Fuel, Hash, Instant, JobId, LeaseId, PeerId, PerGib, Prefix, Price, Tariff,
@@ -45,7 +45,7 @@ fn terms(slice_tasks: u32, slice_fuel: u64, hold_back_tasks: u32) -> Terms {
     }
 }
 
-fn receipt_of(slice: &Slice) -> TaskCharge {
+fn receipt_of(slice: &PaymentBatch) -> TaskCharge {
     TaskCharge {
         job: JobId(Hash::of(b"job")),
         lease: LeaseId(Hash::of(b"lease")),
@@ -70,7 +70,7 @@ fn room(earner: &Earner) -> usize {
     (2_000..).take_while(|&task| earner.begin(task)).count()
 }
 
-fn count(slice: &Slice) -> u32 {
+fn count(slice: &PaymentBatch) -> u32 {
     slice.tasks.iter().map(|(start, end)| end - start).sum()
 }
 
@@ -143,7 +143,7 @@ fn a_refuted_claim_forfeits_only_results_that_are_neither_paid_nor_final() {
         payer.deliver(task / 3, row(task, 1));
     }
     payer.on_final(0);
-    let forfeited: Vec<u32> = payer.on_void().iter().map(|row| row.task).collect();
+    let forfeited: Vec<u32> = payer.on_invalidated().iter().map(|row| row.task).collect();
     assert_eq!(forfeited, [3, 4, 5, 6, 7, 8]);
     assert_eq!(
         payer.next_due().map(|slice| slice.tasks),
@@ -337,7 +337,7 @@ struct Game {
     /// Tasks of the newest window since its last draw.
     tasks: Vec<u32>,
     /// Vouchers that the client stored but the worker has not received yet. They will arrive.
-    under_way: Vec<Slice>,
+    under_way: Vec<PaymentBatch>,
     finals: BTreeSet<u32>,
     /// The number of paid tasks in each window that is not final.
     at_risk: BTreeMap<u32, u32>,
@@ -409,7 +409,7 @@ impl Game {
         self.tasks.push(task);
     }
 
-    fn is_audited(&self, window: u32, slice: &Slice) -> bool {
+    fn is_audited(&self, window: u32, slice: &PaymentBatch) -> bool {
         let mut tasks = slice.tasks.iter().flat_map(|&(start, end)| start..end);
         let open = self.open.get(&window);
         open.is_some_and(|open| tasks.any(|task| open.contains(&task)))
@@ -482,7 +482,7 @@ fn in_a_hundred_thousand_aborted_leases_neither_side_loses_more_than_agreed() {
         );
         if rng.below(3) == 0 {
             voids += 1;
-            game.payer.on_void();
+            game.payer.on_invalidated();
             most_paid = most_paid.max(at_risk.first().copied().unwrap_or_default());
         }
         let exposure = terms.exposure_tasks(None);

@@ -9,7 +9,7 @@ pub mod view;
 use super::{
     Course, End, Event, LeaseEnded, Record, RunId, Timer,
     dispatch::{
-        assigning::Seating,
+        assigning::Assigning,
         leases::{
             absence::Absence, dismissing::Dismissing, faults::Fault, lease::Relation,
             pacing::Pacing, roster::Roster, watching::Watching,
@@ -36,8 +36,8 @@ use super::{
     status::{Counts, Summary},
     verification::{
         audit::{
-            batches::WindowId,
-            pending::{Audits, Batch, Delivered, Draw},
+            batches::BatchId,
+            pending::{Audits, ClaimResults, Delivered, Draw},
             sampling::{Auditing, Supply},
         },
         outputs::Outputs,
@@ -45,8 +45,8 @@ use super::{
         reliance::Reliance,
         second_runs::SecondRuns,
         tally::Tally,
-        trust_reruns::SpotChecking,
-        trust_samples::SpotChecks,
+        trust_reruns::TrustReruns,
+        trust_samples::TrustSamples,
     },
 };
 use crate::{context::Context, record::RecordId, reputation::deliveries::Workload};
@@ -96,7 +96,7 @@ pub struct Job {
     own_runs: OwnRuns,
     budget: Budget,
     reliance: Reliance,
-    spot_checks: SpotChecks,
+    trust_samples: TrustSamples,
     checkpoints: Checkpoints,
     attempts: Attempts,
 }
@@ -131,7 +131,7 @@ impl Job {
             own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
             reliance: Reliance::default(),
-            spot_checks: SpotChecks::default(),
+            trust_samples: TrustSamples::default(),
             checkpoints: Checkpoints::new(id),
             attempts: Attempts::new(id, placement),
             spec,
@@ -155,8 +155,8 @@ impl Job {
     }
 
     /// The part that gives out tasks.
-    pub fn seating(&mut self) -> Seating<'_> {
-        Seating {
+    pub fn assigning(&mut self) -> Assigning<'_> {
+        Assigning {
             absence: &self.absence,
             job: self.id,
             spec: &self.spec,
@@ -165,7 +165,7 @@ impl Job {
             audits: &self.audits,
             budget: &self.budget,
             checkpoints: &mut self.checkpoints,
-            holders: self.hiring.holders(),
+            sources: self.hiring.sources(),
             waits_until: self.life.waits_until(),
             own_runs: &mut self.own_runs,
             parts: &mut self.parts,
@@ -217,7 +217,7 @@ impl Job {
             attempts: &mut self.attempts,
             checkpoints: &mut self.checkpoints,
             reliance: &mut self.reliance,
-            spot_checks: &mut self.spot_checks,
+            trust_samples: &mut self.trust_samples,
             audits: &mut self.audits,
             counts: &mut self.counts,
             outputs: &mut self.outputs,
@@ -230,12 +230,12 @@ impl Job {
     }
 
     /// The part that checks trusted workers.
-    pub fn spot_checking(&mut self) -> SpotChecking<'_> {
-        SpotChecking {
+    pub fn trust_reruns(&mut self) -> TrustReruns<'_> {
+        TrustReruns {
             course: self.life.course(),
             own_runs: &mut self.own_runs,
             roster: &self.roster,
-            spot_checks: &mut self.spot_checks,
+            trust_samples: &mut self.trust_samples,
             tally: &mut self.tally,
             tasks: &self.tasks,
         }
@@ -378,7 +378,7 @@ impl Job {
     ) -> RecordId {
         let record = self.steering().steer(context, course, budget);
         if course != Course::Onward {
-            let tasks = self.seating().put_back();
+            let tasks = self.assigning().put_back();
             self.steps(context, &tasks);
         }
         record
@@ -402,7 +402,7 @@ impl Job {
         if self.reliance.doubted().is_empty() && self.second_runs.is_empty() {
             self.steering().end_if_done();
         }
-        let end = self.life.take_end(context.reputation.windows())?;
+        let end = self.life.take_end(context.reputation.batch_counts())?;
         self.hiring().on_end(context);
         context.timers.cancel(Timer::Deadline(self.id));
         Some(end)
@@ -419,7 +419,7 @@ impl Job {
         self.life.close(end, at);
         self.hiring().on_end_stored();
         self.checkpoints.on_end();
-        self.spot_checking().on_end(context, end);
+        self.trust_reruns().on_end(context, end);
         self.roster.on_job_over(context.now);
         context.notify(Event::JobClosed { job: self.id, end });
         // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
@@ -462,13 +462,13 @@ impl Job {
     /// not needed for display.
     pub fn is_finished(&mut self) -> bool {
         let awaits_runs = !self.second_runs.is_empty()
-            || (self.spot_checks.outlast_job() && !self.own_runs.is_idle());
+            || (self.trust_samples.outlast_job() && !self.own_runs.is_idle());
         let is_finished = self.life.is_over() && self.roster.is_empty() && !awaits_runs;
         if is_finished {
             self.audits.clear();
             self.attempts.on_finished();
             self.hiring().on_finished();
-            self.spot_checks.stop();
+            self.trust_samples.stop();
             self.outputs.clear();
             self.own_runs.clear();
             self.parts.clear();
@@ -482,12 +482,13 @@ impl Job {
     /// Ends the job with the results that are final, if its budget covers no further task and
     /// nothing is under way.
     fn end_if_broke(&mut self, context: &mut Context) {
-        self.seating().make_up_for_margin(context);
+        self.assigning().make_up_for_margin(context);
         let is_busy = self.roster.is_working()
             || self.tally.is_any_asked()
             || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
         let ends = !is_busy && !self.own_runs.takes_part();
-        if self.life.course() == Some(Course::Onward) && ends && self.seating().is_broke(context) {
+        if self.life.course() == Some(Course::Onward) && ends && self.assigning().is_broke(context)
+        {
             context.notify(Event::BudgetSpent { job: self.id });
             self.life.end(End::Partial);
         }
@@ -495,7 +496,7 @@ impl Job {
 
     /// Puts the results that were delivered into their workers' windows.
     pub fn take_delivered(&mut self, context: &mut Context) -> Delivered {
-        let mut batches: BTreeMap<(WindowId, ClaimId), Batch> = BTreeMap::new();
+        let mut batches: BTreeMap<(BatchId, ClaimId), ClaimResults> = BTreeMap::new();
         let mut has_reopened = false;
         for delivery in self.audits.take_delivered() {
             let task = delivery.result.task;
@@ -510,12 +511,13 @@ impl Job {
             // If a second worker still runs the task as a hedge, we wait for it, and pay it if it
             // is right. A run of our own that is under way checks the result.
             let ballot = self.tally.get(task);
-            if ballot.is_some_and(|ballot| ballot.seats().is_empty() && !ballot.is_checking()) {
+            if ballot.is_some_and(|ballot| ballot.assignments().is_empty() && !ballot.is_checking())
+            {
                 self.finals().forget(task);
             }
             let batch = batches
                 .entry((window, delivery.claim))
-                .or_insert_with(|| Batch {
+                .or_insert_with(|| ClaimResults {
                     window,
                     worker: delivery.worker,
                     claim: delivery.claim,
@@ -538,9 +540,9 @@ impl Job {
         if self.absence.is_returning() {
             return Vec::new();
         }
-        let supply = if self.steering().closes_windows() {
+        let supply = if self.steering().closes_batches() {
             Supply::Over
-        } else if self.seating().is_handed_out(context) {
+        } else if self.assigning().is_handed_out(context) {
             Supply::HandedOut
         } else {
             Supply::Flowing
@@ -549,10 +551,10 @@ impl Job {
     }
 
     /// A draw is on disk. Its tasks may run once more now.
-    pub fn on_draw_stored(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
+    pub fn on_draw_stored(&mut self, context: &mut Context, window: BatchId, is_own: bool) {
         self.audits.on_draw_stored(window);
         self.start_audits(context, window, is_own);
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
         // Cross-checks are drawn all the time, and need an offer only if they lack a worker.
         if !self.audits.cross_checks().contains(window) || !self.tally.auditors().open().is_empty()
         {
@@ -563,7 +565,7 @@ impl Job {
         }
     }
 
-    fn start_audits(&mut self, context: &mut Context, window: WindowId, is_own: bool) {
+    fn start_audits(&mut self, context: &mut Context, window: BatchId, is_own: bool) {
         let tasks = self.auditing().begin(context, window, is_own);
         self.steps(context, &tasks);
     }
@@ -604,7 +606,7 @@ impl Job {
     fn on_hired(&mut self, context: &mut Context) {
         self.follow_plan(context);
         self.pacing().review_speeds(context);
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
         self.watch(context);
     }
 
@@ -626,8 +628,8 @@ impl Job {
     }
 
     fn send_again(&mut self, context: &mut Context, lease: LeaseId) {
-        self.seating().assign_again(context, lease);
-        self.seating().ask_again(context, lease);
+        self.assigning().assign_again(context, lease);
+        self.assigning().ask_again(context, lease);
     }
 
     /// A peer has disconnected, perhaps only for a moment.
@@ -660,9 +662,9 @@ impl Job {
         if !self.watching().review(context) {
             self.review_leases(context);
         } else if !self.absence.is_returning() {
-            self.seating().draw_auditors(context);
+            self.assigning().draw_auditors(context);
             self.auditing().take_over_orphans();
-            self.seating().fill_all(context);
+            self.assigning().fill_all(context);
         }
         self.fetch_postponed(context);
         if self.budget.is_pay_day(context.now) {
@@ -702,12 +704,12 @@ impl Job {
             self.review_native(context);
         }
         self.reconsider_size(context);
-        self.seating().draw_auditors(context);
+        self.assigning().draw_auditors(context);
         self.auditing().take_over(context);
         self.pacing().review_speeds(context);
-        self.seating().fill_all(context);
-        self.seating().hedge(context);
-        self.seating().break_deadlock(context.now);
+        self.assigning().fill_all(context);
+        self.assigning().hedge(context);
+        self.assigning().break_deadlock(context.now);
     }
 
     /// The worker of a native lease is gone or silent. It is not told to stop, because it can still
@@ -743,14 +745,14 @@ impl Job {
 
     /// This device takes tasks, and spot checks for the slots that these leave.
     pub fn fill_own_slots(&mut self, context: &mut Context) {
-        self.spot_checking().begin_due(context);
-        self.seating().take_here(context);
-        self.spot_checking().fill_free_slots(context);
+        self.trust_reruns().begin_due(context);
+        self.assigning().take_here(context);
+        self.trust_reruns().fill_free_slots(context);
     }
 
     /// Starts the next run of our own, if one may be started. All jobs together have `runs`.
     pub fn start_run(&mut self, context: &mut Context, runs: usize) -> Option<(RunId, TaskIndex)> {
-        let started = self.seating().start_run(context, runs)?;
+        let started = self.assigning().start_run(context, runs)?;
         self.counts.own_runs += 1;
         Some(started)
     }
@@ -818,7 +820,7 @@ impl Job {
     fn vacate_all(&mut self, context: &mut Context, lease: LeaseId, is_void: bool) {
         let vacated = self.dismissing().vacate_all(&lease, is_void);
         self.steps(context, &vacated);
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
         self.hiring().hurry(context);
     }
 
@@ -826,7 +828,7 @@ impl Job {
     /// too, even if its lease has ended. Returns whether the job has changed.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
         let has_left = self.roster.leases_of(&worker).is_empty();
-        let has_results = self.audits.has_window(&worker) || self.reliance.has(&worker);
+        let has_results = self.audits.has_batch(&worker) || self.reliance.has(&worker);
         if !self.life.is_running() || (has_left && !has_results) {
             return false;
         }

@@ -92,7 +92,7 @@ impl Jobs {
         self.table
             .open()
             .flat_map(|job| job.roster().live())
-            .map(|(_, granted)| &granted.holder().worker)
+            .map(|(_, granted)| &granted.lessee().worker)
     }
 
     /// The workers that were hired as members, lenders or trusted workers.
@@ -201,7 +201,7 @@ impl Jobs {
         self.table
             .with(&id, |job| self.decisions.store_finals(context, id, job));
         self.table
-            .change_open(context, |job, _| job.spot_checking().make_way());
+            .change_open(context, |job, _| job.trust_reruns().make_way());
         self.reductions.insert(id, reduce);
         self.table.begin(context, id);
         self.after(context);
@@ -277,7 +277,7 @@ impl Jobs {
     ) {
         // A task with a result from elsewhere must not be under way.
         let rests =
-            |job: JobView<'_>| job.is_paused() && job.ballots().is_empty() && job.held() == 0;
+            |job: JobView<'_>| job.is_paused() && job.task_states().is_empty() && job.held() == 0;
         if !self.get(&id).is_some_and(rests) {
             let reason = "the new job was resumed or stopped before it had all old results: repeat \
                           the command";
@@ -323,8 +323,7 @@ impl Jobs {
         if let Some(ended) = self.decisions.on_stored(context, &mut self.table, record) {
             let reduced = self.parent_of(&ended).unwrap_or(ended);
             if self.is_reducing(&reduced) {
-                self.table
-                    .with(&ended, |job| job.spot_checking().make_way());
+                self.table.with(&ended, |job| job.trust_reruns().make_way());
             }
             self.reductions.step(context, &self.table, reduced);
         }
@@ -557,7 +556,7 @@ impl Jobs {
         let leases = leases.filter_map(|job| Some((job.id(), job.roster().lease_of(&from)?)));
         for (id, lease) in leases.collect::<Vec<_>>() {
             self.table.change(context, id, |job, context| {
-                job.seating().fill_paid(context, lease);
+                job.assigning().fill_paid(context, lease);
             });
         }
         self.after(context);
@@ -566,7 +565,7 @@ impl Jobs {
     /// The disk has room again. Jobs look for workers and give them tasks.
     pub fn go_on(&mut self, context: &mut Context) {
         self.table.change_open(context, |job, context| {
-            job.seating().fill_all(context);
+            job.assigning().fill_all(context);
             job.hiring().hurry(context);
             true
         });
@@ -676,7 +675,7 @@ impl Jobs {
                     context.emit(Effect::Cancel(run));
                     cancelled.push(task);
                 }
-                job.seating().leave_all(context, cancelled);
+                job.assigning().leave_all(context, cancelled);
             }
             is_native
         });
@@ -757,14 +756,14 @@ impl Jobs {
             let has_released = job.release_idle(context);
             job.keep_failures();
             job.fill_own_slots(context);
-            job.seating().read_ahead(context);
+            job.assigning().read_ahead(context);
             while !context.capacity.is_disk_full()
                 && let Some((run, task)) = job.start_run(context, self.runs.len())
             {
                 self.runs.insert(run, (id, task));
             }
             let has_reopened = self.decisions.store(context, id, job);
-            job.seating().release_parts(context);
+            job.assigning().release_parts(context);
             self.decisions.store_end(context, id, job);
             job.note_idleness(context.now);
             has_released || has_reopened

@@ -6,11 +6,11 @@ use crate::{
         options::{AnswerRisk, Inputs, Placement, ReduceSpec, TrustOptions},
         status::{Counts, Summary},
         verification::{
-            audit::{batches::WindowId, pools::Round},
+            audit::{batches::BatchId, pools::Round},
             cross_checks::tolerance::Level,
         },
     },
-    reputation::{Remembered, Windows},
+    reputation::{BatchCounts, Remembered},
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
@@ -86,7 +86,7 @@ pub enum Record {
     /// Results of one worker were delivered and belong to an audit window. They are not final yet.
     Delivered {
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         worker: PeerId,
         /// The claim that states them.
         claim: ClaimId,
@@ -95,7 +95,7 @@ pub enum Record {
     /// Results of a window were drawn for audits.
     Drawn {
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         /// The tasks to execute once more.
         audits: Vec<TaskIndex>,
         /// Whether this peer runs the audits itself. Otherwise other workers do.
@@ -114,14 +114,14 @@ pub enum Record {
     /// Audits of a window agreed with the results.
     Agreed {
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         tasks: Vec<TaskIndex>,
         /// The workers that ran each of them. Empty if this peer did.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         checkers: Vec<PeerId>,
     },
     /// All audits of a window agreed. Its results are final.
-    WindowFinal { job: JobId, window: WindowId },
+    WindowFinal { job: JobId, window: BatchId },
     /// This peer refuted a claim by its own run. With it, all other results that the worker has
     /// delivered for the job and that are not final become void.
     Refuted {
@@ -223,7 +223,7 @@ pub enum Record {
     /// what follows from any older record that is kept.
     Reputation {
         /// How audit windows ended.
-        windows: Windows,
+        windows: BatchCounts,
         /// In the order in which they were last seen, the most recent one last.
         peers: Vec<Remembered>,
     },

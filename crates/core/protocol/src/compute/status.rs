@@ -8,7 +8,7 @@ use crate::{
         End, LeaseEnded, dispatch::leases::lease::Relation, lifecycle::estimate::Bottleneck,
         verification::groups::Census,
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use core::time::Duration;
 use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, Regime, TaskIndex, UnixTime, bytes};
@@ -99,7 +99,7 @@ pub struct Summary {
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_some_pairs: bool,
     /// How the audit windows of all jobs had ended when this job did.
-    pub seen: Windows,
+    pub seen: BatchCounts,
     /// The share of the seats that a clique of the assumed size gets if it has the fastest workers.
     pub fastest_ppm: u32,
     /// Workers that delivered a result.
@@ -179,7 +179,7 @@ pub struct Sample {
 
 /// The number of results in a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WindowSize {
+pub struct BatchSize {
     /// Each worker's share of the job, within the bounds.
     pub usual: u32,
     pub most: u32,

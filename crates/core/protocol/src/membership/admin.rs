@@ -1,10 +1,10 @@
 //! What the founder and the deputies of a closed mesh sign. specs/protocol/membership.md §5.
 //!
-//! Nothing here changes the [`Roll`]: each method returns the statements that would.
+//! Nothing here changes the [`MemberList`]: each method returns the statements that would.
 
 use super::{
     guests::{Directory, Person},
-    member_list::{Place, Roll, STOLEN_SERIAL, Vacancy},
+    member_list::{MemberList, Place, STOLEN_SERIAL, Vacancy},
     members::Members,
     theft::Theft,
 };
@@ -33,7 +33,7 @@ pub enum Refusal {
     )]
     Open,
     #[error("only the founder and the deputies can do that: `pocketmesh mesh members` names them")]
-    NoOfficer,
+    NoAdmin,
     #[error(
         "only the founder can name, dismiss or remove a deputy, or use --stolen: use the \
          founder's device, or run `pocketmesh mesh recover` with the twelve words"
@@ -80,8 +80,8 @@ pub enum Refusal {
 }
 
 /// A device that may sign for its mesh.
-pub struct Officer<'a> {
-    pub roll: &'a Roll,
+pub struct Admin<'a> {
+    pub roll: &'a MemberList,
     pub members: &'a Members,
     pub me: PeerId,
     /// The key of the mesh, or that of this device if it is a deputy.
@@ -90,7 +90,7 @@ pub struct Officer<'a> {
     pub is_alone: bool,
 }
 
-impl Officer<'_> {
+impl Admin<'_> {
     fn is_founder(&self) -> bool {
         self.key.peer() == self.roll.mesh()
     }

@@ -3,7 +3,7 @@
 
 use super::{
     admin::Refusal,
-    member_list::{Place, Roll},
+    member_list::{MemberList, Place},
     members::Members,
 };
 use alloc::{
@@ -41,7 +41,7 @@ pub(super) struct Guest {
 /// The roll as one device sees it.
 #[derive(Clone, Copy)]
 pub(super) struct Directory<'a> {
-    pub roll: &'a Roll,
+    pub roll: &'a MemberList,
     pub members: &'a Members,
     pub me: PeerId,
 }

@@ -1,7 +1,7 @@
 //! Which device has replaced a removed one. specs/protocol/membership.md §7.
 
 use super::{
-    member_list::{Place, Roll},
+    member_list::{MemberList, Place},
     owners::Owners,
 };
 use alloc::collections::BTreeMap;
@@ -12,7 +12,7 @@ struct Replacements<'a>(BTreeMap<PeerId, &'a Place>);
 
 impl<'a> Replacements<'a> {
     /// Of several for one place, a valid one counts, and then the last.
-    fn of(roll: &Roll, places: &'a [Place]) -> Self {
+    fn of(roll: &MemberList, places: &'a [Place]) -> Self {
         let (valid, others) = (places.iter(), places.iter());
         let places = others
             .filter(|it| !it.is_valid())
@@ -39,7 +39,7 @@ impl<'a> Replacements<'a> {
 /// Without the word of an invitation, the heir is the owner's newest device. That holds only for an
 /// owner who was never removed: in a stored roll, a namesake may have the same id.
 pub(super) fn of<'a>(
-    roll: &Roll,
+    roll: &MemberList,
     owners: &Owners,
     places: &[Place],
     removed: impl Iterator<Item = &'a Place>,

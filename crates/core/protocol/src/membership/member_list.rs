@@ -109,7 +109,7 @@ pub enum Rejected {
 
 /// The statements of one mesh. The founder and the deputies are its *officers*.
 #[derive(Debug)]
-pub struct Roll {
+pub struct MemberList {
     mesh: PeerId,
     statements: BTreeMap<Slot, Statement>,
     /// Offices, and statements of deputies, that no longer count. They are never sent. They show
@@ -150,7 +150,7 @@ fn is_entry(statement: &Statement) -> bool {
     matches!(statement.fact, Fact::Entry { .. })
 }
 
-impl Roll {
+impl MemberList {
     pub fn new(mesh: PeerId) -> Self {
         Self {
             mesh,

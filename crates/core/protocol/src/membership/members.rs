@@ -1,8 +1,8 @@
-//! Who belongs to a closed mesh now, and under which name. It follows from the [`Roll`].
+//! Who belongs to a closed mesh now, and under which name. It follows from the [`MemberList`].
 
 use super::{
     heirs,
-    member_list::{Place, Roll},
+    member_list::{MemberList, Place},
     owners::Owners,
 };
 use alloc::{
@@ -49,7 +49,7 @@ pub struct Members {
 
 impl Members {
     /// `names` are those that devices have taken since they entered.
-    pub fn of(roll: &Roll, names: &BTreeMap<PeerId, String>) -> Self {
+    pub fn of(roll: &MemberList, names: &BTreeMap<PeerId, String>) -> Self {
         let mut places = Vec::from_iter(roll.places());
         for place in &mut places {
             if let Some(name) = names.get(&place.peer).filter(|name| is_name(name)) {

@@ -1,7 +1,7 @@
 //! The people of a closed mesh. Each has an id, and a name is only its label.
 //! specs/protocol/membership.md §7.
 
-use super::member_list::{Place, Roll};
+use super::member_list::{MemberList, Place};
 use alloc::{collections::BTreeMap, string::String};
 use pocketmesh_types::UnixTime;
 use pocketmesh_wire::membership::name_of_owner;
@@ -25,7 +25,7 @@ pub struct Owners(BTreeMap<String, Owner>);
 
 impl Owners {
     /// `places` are all of the roll.
-    pub(super) fn of(roll: &Roll, places: &[Place]) -> Self {
+    pub(super) fn of(roll: &MemberList, places: &[Place]) -> Self {
         let mut owners = BTreeMap::<String, Owner>::new();
         for place in places {
             let owner = owners.entry(place.owner.clone()).or_default();

@@ -24,7 +24,7 @@ const ONLINE_FOR: Duration = Duration::from_secs(25);
 const CLOCK_STEP_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]
-pub struct Sightings {
+pub struct Presence {
     own: Option<Card>,
     others: BTreeMap<PeerId, Sighting>,
     surveyed: Option<Instant>,
@@ -41,7 +41,7 @@ pub struct Sightings {
     own_clock: i64,
 }
 
-impl Sightings {
+impl Presence {
     /// The last sighting of each member, this device included. A connected one is seen now.
     pub fn all<'a>(&'a self, context: &'a Context) -> impl Iterator<Item = Sighting> + 'a {
         let others = self.others.values().cloned().map(|mut sighting| {

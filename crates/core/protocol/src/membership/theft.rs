@@ -1,7 +1,7 @@
 //! What a stolen device has done to a mesh, or could do, and the statements that undo it.
 //! specs/protocol/membership.md §5.
 
-use super::member_list::{Place, Roll};
+use super::member_list::{MemberList, Place};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -11,7 +11,7 @@ use pocketmesh_wire::membership::{Fact, Statement};
 
 /// All that one key has signed, before or after it was stolen: a thief can date statements back.
 pub struct Theft<'a> {
-    roll: &'a Roll,
+    roll: &'a MemberList,
     thief: PeerId,
     /// The tickets of its invitations.
     invited: BTreeSet<PeerId>,
@@ -25,7 +25,7 @@ pub struct Theft<'a> {
 
 impl<'a> Theft<'a> {
     /// `None` if the deputy was dismissed before this device heard of it.
-    pub fn of(roll: &'a Roll, thief: PeerId) -> Option<Self> {
+    pub fn of(roll: &'a MemberList, thief: PeerId) -> Option<Self> {
         let mut theft = Self {
             roll,
             thief,

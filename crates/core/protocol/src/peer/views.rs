@@ -174,15 +174,15 @@ impl Peer {
     }
 
     /// Whether another device seems to use the identity of this one.
-    pub fn has_double(&self) -> bool {
-        self.double.is_near(self.context.now)
+    pub fn has_duplicate_identity(&self) -> bool {
+        self.duplicate_identity.is_near(self.context.now)
     }
 
     /// What one of our jobs waits for. `None` if somebody works on it, or if it has ended.
     pub fn wait_of(&self, job: &JobId) -> Option<Wait> {
         let wait = self.jobs().get(job)?.wait(&self.context)?;
         let is_silent = matches!(wait.reason, WaitReason::NoAnswer { .. });
-        if is_silent && self.has_double() {
+        if is_silent && self.has_duplicate_identity() {
             let reason = WaitReason::IdentityElsewhere;
             return Some(Wait { reason, ..wait });
         }
@@ -267,7 +267,7 @@ impl Peer {
     }
 
     /// The same with the task.
-    pub fn seat_of(&self, run: RunId) -> Option<(LeaseId, TaskIndex)> {
+    pub fn assignment_of(&self, run: RunId) -> Option<(LeaseId, TaskIndex)> {
         let run = self.compute.execution().run(run)?;
         Some((run.lease, run.task))
     }

@@ -4,8 +4,8 @@ use super::Overbilled;
 use alloc::{boxed::Box, vec::Vec};
 use pocketmesh_ledger::{
     accounts::Wrong,
+    payment_batches::Dispute,
     record::{Content, Unreadable},
-    slices::Dispute,
 };
 use pocketmesh_types::{Bytes, Credits, Lane, LeaseId, PaymentAck, PeerId, Receipt, Voucher};
 use pocketmesh_wire::Message;

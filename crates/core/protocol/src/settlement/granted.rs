@@ -8,8 +8,8 @@ use alloc::{
     vec::Vec,
 };
 use pocketmesh_ledger::{
+    payment_batches::{AuditBatchId, Payer, PaymentBatch, Row, Terms},
     record::Entry,
-    slices::{Payer, Row, Slice, Terms, WindowId},
 };
 use pocketmesh_types::{
     Charge, Credits, Fuel, JobId, Lane, LeaseId, PeerId, RangeSet, Receipt, Tariff, TaskCharge,
@@ -80,7 +80,7 @@ impl Granted {
         &mut self,
         bookkeeper: &Bookkeeper,
         lease: &LeaseId,
-        window: WindowId,
+        window: AuditBatchId,
         row: Row,
     ) {
         // The window counts even if the seat is paid. After a checkpoint, all its seats may be.
@@ -141,10 +141,10 @@ impl Granted {
         }
     }
 
-    pub(super) fn on_void(&mut self, job: JobId, worker: PeerId) {
+    pub(super) fn on_invalidated(&mut self, job: JobId, worker: PeerId) {
         let mut void = Credits::default();
         for paying in of_job(&mut self.leases, job, Some(worker)) {
-            for row in paying.payer.on_void() {
+            for row in paying.payer.on_invalidated() {
                 void = Credits(void.0.saturating_add(paying.tariff.bound(row.work()).0));
                 paying.void.insert(row.task);
             }
@@ -160,7 +160,7 @@ impl Granted {
     }
 
     /// Voids all that the journal said we owe a worker when this peer started.
-    pub(super) fn void_inherited(&mut self, worker: PeerId) {
+    pub(super) fn invalidate_inherited(&mut self, worker: PeerId) {
         let leases = self.leases.values_mut();
         for paying in leases.filter(|paying| paying.worker == worker && paying.is_inherited) {
             for row in paying.payer.on_taken(&[(0, TaskIndex::MAX)]) {
@@ -267,7 +267,7 @@ impl Granted {
     }
 
     /// Takes the void seats of a worker that the journal does not record yet, by lease.
-    pub(super) fn take_void(&mut self, worker: PeerId) -> Vec<(JobId, RangeSet)> {
+    pub(super) fn take_invalidated(&mut self, worker: PeerId) -> Vec<(JobId, RangeSet)> {
         self.leases
             .values_mut()
             .filter(|paying| paying.worker == worker && !paying.void.is_empty())
@@ -283,7 +283,7 @@ impl Granted {
         let mut receipts = Vec::new();
         // specs/protocol/settlement.md §4: a window is paid only when all earlier windows of this
         // worker in the job are final, whichever of its leases they belong to.
-        let mut oldest: BTreeMap<JobId, WindowId> = BTreeMap::new();
+        let mut oldest: BTreeMap<JobId, AuditBatchId> = BTreeMap::new();
         for paying in self.leases.values().filter(|paying| paying.worker == payee) {
             if let Some(open) = paying.payer.oldest_open() {
                 oldest
@@ -297,9 +297,12 @@ impl Granted {
             .iter_mut()
             .filter(|(_, paying)| paying.worker == payee)
         {
-            let last = oldest.get(&paying.job).copied().unwrap_or(WindowId::MAX);
+            let last = oldest
+                .get(&paying.job)
+                .copied()
+                .unwrap_or(AuditBatchId::MAX);
             while receipts.len() < limits::RECEIPTS_PER_VOUCHER_MAX
-                && let Some(Slice {
+                && let Some(PaymentBatch {
                     tasks,
                     fuel,
                     bytes,

@@ -9,10 +9,10 @@ use pocketmesh_ledger::{
     Accounts,
     accounts::{Applied, Wrong},
     books::Refused,
-    lanes::Broken,
+    channels::Broken,
+    payment_batches::{Earner, Row, Terms},
     priority::{self, Applicant},
     record::{Debtor, Open, Opened, Payment},
-    slices::{Earner, Row, Terms},
 };
 use pocketmesh_types::{
     Credits, Fuel, Instant, LeaseId, PeerId, Tariff, TaskCharge, TaskIndex, Work,

@@ -541,7 +541,7 @@ fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
     assert_eq!(refuted(&world, requester), [workers[2]].into());
     let view = world.shown(requester, big);
     assert!(view.is_excluded(&workers[2]) && !world.has_lease(requester, big, workers[2]));
-    assert!(!view.has_window(&workers[2]));
+    assert!(!view.has_batch(&workers[2]));
 }
 
 #[test]
@@ -568,5 +568,5 @@ fn a_worker_cannot_save_its_held_results_by_leaving_before_it_is_refuted() {
     let leases = view.leases().values();
     let its = leases.filter(|granted| granted.worker() == cheat);
     assert_eq!(its.count(), 1, "it was not hired again");
-    assert!(!view.has_window(&cheat) && view.counts().voided_windows > 0);
+    assert!(!view.has_batch(&cheat) && view.counts().voided_windows > 0);
 }

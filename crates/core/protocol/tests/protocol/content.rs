@@ -6,7 +6,7 @@ use crate::{
     world::{World, job, millis, model::Behaviour, seconds},
 };
 use pocketmesh_protocol::{
-    compute::verification::task_state::{AskTerms, Ballot, Stage},
+    compute::verification::task_state::{AskTerms, Stage, TaskState},
     input::Item,
 };
 use pocketmesh_types::{BlobId, Hash, Instant, LeaseId, Outcome, PeerId, TaskIndex, limits};
@@ -149,17 +149,17 @@ fn worker(number: u8) -> PeerId {
 }
 
 /// Worker `number` takes a seat and commits.
-fn bind(ballot: &mut Ballot, number: u8) {
+fn bind(ballot: &mut TaskState, number: u8) {
     let stage = Stage::Committed(Hash([number; 32]));
     sit(ballot, number, Instant(0), stage);
 }
 
-fn claim(ballot: &mut Ballot, number: u8, says: Outcome) {
+fn claim(ballot: &mut TaskState, number: u8, says: Outcome) {
     change_seat(ballot, number, |seat| seat.stage = claimed(says));
 }
 
 /// Asks these workers to reveal. Returns those that need not attach their outputs.
-fn ask(ballot: &mut Ballot, wanted: usize, numbers: &[u8]) -> Vec<u8> {
+fn ask(ballot: &mut TaskState, wanted: usize, numbers: &[u8]) -> Vec<u8> {
     numbers.iter().for_each(|&number| bind(ballot, number));
     let leases: Vec<LeaseId> = numbers.iter().map(|&number| lease(number)).collect();
     let digest_only = ballot.ask(&leases, &ask_terms(wanted, Instant(1)));
@@ -168,7 +168,7 @@ fn ask(ballot: &mut Ballot, wanted: usize, numbers: &[u8]) -> Vec<u8> {
 
 #[test]
 fn the_first_worker_asked_attaches_the_outputs_and_the_next_if_it_is_lost() {
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     assert_eq!(ask(&mut ballot, 2, &[2, 1]), [1]);
     ballot.leave(&lease(1));
     assert_eq!(ask(&mut ballot, 2, &[3]), [3], "the first is still asked");
@@ -177,34 +177,34 @@ fn the_first_worker_asked_attaches_the_outputs_and_the_next_if_it_is_lost() {
     assert_eq!(ask(&mut ballot, 2, &[4]), [4], "or has claimed");
     ballot.leave(&lease(2));
     assert_eq!(ask(&mut ballot, 2, &[5]), [0; 0], "it is lost");
-    assert_eq!(ask(&mut Ballot::default(), 1, &[1]), [0; 0], "alone");
-    assert_eq!(ask(&mut Ballot::default(), 3, &[1, 2, 3]), [2, 3]);
+    assert_eq!(ask(&mut TaskState::default(), 1, &[1]), [0; 0], "alone");
+    assert_eq!(ask(&mut TaskState::default(), 3, &[1, 2, 3]), [2, 3]);
 }
 
 #[test]
 fn fewer_workers_than_must_agree_omit_their_outputs() {
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     assert_eq!(ask(&mut ballot, 2, &[1, 2]), [2]);
     assert_eq!(
         ask(&mut ballot, 2, &[3]),
         [0; 0],
         "otherwise the two without outputs could be the only ones left"
     );
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     assert_eq!(ask(&mut ballot, 3, &[1, 2]), [2]);
     assert_eq!(ask(&mut ballot, 3, &[3, 4]), [3]);
 }
 
 #[test]
 fn nobody_attaches_outputs_that_are_already_here() {
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     ballot.on_own_outcome(outcome("right"), Vec::new());
     assert_eq!(
         ask(&mut ballot, 2, &[1, 2]),
         [1, 2],
         "our own run has produced the outputs here"
     );
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     bind(&mut ballot, 1);
     let terms = AskTerms {
         wanted: 1,
@@ -225,22 +225,22 @@ fn nobody_attaches_outputs_that_are_already_here() {
 #[test]
 fn all_claimants_hold_large_outputs_and_only_those_asked_hold_small_ones() {
     let (right, small) = (outcome("right"), limits::INLINE_BYTES_MAX as u64);
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     ask(&mut ballot, 3, &[1, 2, 3]);
     claim(&mut ballot, 1, right);
     claim(&mut ballot, 2, right);
     claim(&mut ballot, 3, outcome("wrong"));
     let item = BlobId::of(b"right");
     assert_eq!(
-        ballot.holders(&right, &Item::Blob(item), small),
+        ballot.output_sources(&right, &Item::Blob(item), small),
         [worker(1)]
     );
     assert_eq!(
-        ballot.holders(&right, &Item::Blob(item), small + 1),
+        ballot.output_sources(&right, &Item::Blob(item), small + 1),
         [worker(1), worker(2)]
     );
     assert_eq!(
-        ballot.holders(&right, &Item::Tree(item), 1),
+        ballot.output_sources(&right, &Item::Tree(item), 1),
         [worker(1), worker(2)],
         "a list of files is never attached"
     );

@@ -12,8 +12,8 @@ use pocketmesh_protocol::{
         self, Event,
         market::offers::{HeldOffer, Stage},
         worker::{
-            Counters, Execution,
             earning::UNPAID_MAX,
+            execution::{Counters, Execution},
             lease::{WorkerLease, cost::Cost, terms::LeaseTerms},
         },
     },
@@ -247,7 +247,7 @@ impl Worker {
             input,
             outcome: outcome(text),
         };
-        self.act(|execution, context| execution.on_void(context, REQUESTER, &void))
+        self.act(|execution, context| execution.on_invalidated(context, REQUESTER, &void))
     }
 
     fn waited(&self) -> u64 {

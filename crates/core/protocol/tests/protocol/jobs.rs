@@ -82,7 +82,7 @@ fn a_job_waits_for_workers_and_goes_on_when_they_come() {
     );
     let view = world.shown(requester, id);
     assert_eq!(view.finals().len(), 0);
-    let open = view.ballots().len();
+    let open = view.task_states().len();
     assert!(open <= 2 * 64, "they do not run ahead forever: {open}");
     let late = world.add(Behaviour::Honest, 2);
     world.connect(requester, late);
@@ -344,7 +344,7 @@ fn ten_million_tasks_take_no_more_memory_than_their_windows() {
     for _ in 0..10 {
         world.run_for(millis(500));
         let view = world.shown(requester, id);
-        let ballots = view.ballots().len();
+        let ballots = view.task_states().len();
         assert!(ballots <= 3 * 4 * 512, "{ballots} ballots");
         assert!(view.wanting() <= ballots);
         let rows = view.finals().ranges().count();

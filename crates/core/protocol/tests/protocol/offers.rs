@@ -202,7 +202,7 @@ fn an_offer_in_a_peers_own_name_shows_that_another_device_has_its_identity() {
     let earlier = offer(1, world.wall() + seconds(60));
     world.gossip(peer, peer, earlier);
     assert!(
-        !world.peer(peer).has_double(),
+        !world.peer(peer).has_duplicate_identity(),
         "it may be from before a restart"
     );
     world.run_for(seconds(10));
@@ -210,15 +210,15 @@ fn an_offer_in_a_peers_own_name_shows_that_another_device_has_its_identity() {
     world.run_for(seconds(125));
     world.gossip(peer, peer, ours);
     assert!(
-        !world.peer(peer).has_double(),
+        !world.peer(peer).has_duplicate_identity(),
         "a neighbour may repeat what the peer itself has said"
     );
     let later = offer(3, world.wall() + seconds(60));
     world.gossip(peer, peer, later);
-    assert!(world.peer(peer).has_double());
+    assert!(world.peer(peer).has_duplicate_identity());
     world.run_for(seconds(601));
     world.tell(peer, Input::DeadlineReached);
-    assert!(!world.peer(peer).has_double(), "it is gone");
+    assert!(!world.peer(peer).has_duplicate_identity(), "it is gone");
 }
 
 #[test]

@@ -7,7 +7,9 @@ use crate::{
         Crash, World, audited, fuel, job, millis, model::Behaviour, sealing::task_receipts, seconds,
     },
 };
-use pocketmesh_ledger::{Audit, driver::Backing, priority::Unpaid, record::Content, slices::Terms};
+use pocketmesh_ledger::{
+    Audit, driver::Backing, payment_batches::Terms, priority::Unpaid, record::Content,
+};
 use pocketmesh_protocol::{
     End, Input, Inputs,
     compute::{Command, Event, LeaseEnded},

@@ -9,9 +9,9 @@ use pocketmesh_ledger::{
     Audit, Record,
     accounts::Standing,
     driver::Embedded,
+    payment_batches::{Dispute, Row, Terms},
     priority::{Allowances, Applicant, Priority, Rates, Unpaid},
     record::{Content, Payment},
-    slices::{Dispute, Row, Terms},
 };
 use pocketmesh_protocol::settlement::{Begin, Effect, Event, Refusal, State, StoreId};
 use pocketmesh_types::{
@@ -515,7 +515,7 @@ fn a_void_forfeits_unpaid_results_and_their_seats_are_never_paid() {
     let (mut world, lease, job) = leased(0);
     (0..7).for_each(|task| hand_in(&mut world, &lease, 0, task));
     world.perform();
-    world.client().on_void(job, WORKER);
+    world.client().on_invalidated(job, WORKER);
     world.client().on_job_over(job);
     world.perform();
     world.settle();

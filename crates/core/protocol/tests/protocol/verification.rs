@@ -13,7 +13,7 @@ use pocketmesh_protocol::{
             audit::program_rules::Method,
             rule::{Rule, Step},
             task_state::{
-                AskTerms, Audit, Ballot, ClaimError, ClaimTerms, Committing, Seat, Stage,
+                AskTerms, Assignment, Audit, ClaimError, ClaimTerms, Committing, Stage, TaskState,
             },
         },
     },
@@ -314,8 +314,8 @@ pub fn lease(number: u8) -> LeaseId {
 }
 
 /// Worker `number` takes a seat under lease `number`.
-pub fn sit(ballot: &mut Ballot, number: u8, assigned: Instant, stage: Stage) {
-    let seat = Seat {
+pub fn sit(ballot: &mut TaskState, number: u8, assigned: Instant, stage: Stage) {
+    let seat = Assignment {
         worker: PeerId([number; 32]),
         is_believed: false,
         assigned,
@@ -324,7 +324,7 @@ pub fn sit(ballot: &mut Ballot, number: u8, assigned: Instant, stage: Stage) {
         digest_only: false,
         late: false,
     };
-    ballot.sit(lease(number), seat);
+    ballot.assign(lease(number), seat);
 }
 
 /// The terms for a task whose outputs are not here yet.
@@ -338,8 +338,8 @@ pub fn ask_terms(wanted: usize, now: Instant) -> AskTerms {
 
 /// A ballot whose seats are in these stages. Seat `n`, from 1 on, belongs to worker `n` under lease
 /// `n`, since second `n`.
-fn ballot(stages: &[Stage]) -> Ballot {
-    let mut ballot = Ballot::default();
+fn ballot(stages: &[Stage]) -> TaskState {
+    let mut ballot = TaskState::default();
     for (number, stage) in (1..).zip(stages) {
         let assigned = Instant(u64::from(number) * 1_000_000);
         sit(&mut ballot, number, assigned, stage.clone());
@@ -348,7 +348,7 @@ fn ballot(stages: &[Stage]) -> Ballot {
 }
 
 /// The same after our own run and after a decision, each if it has an outcome.
-fn judged(stages: &[Stage], own: Option<Outcome>, decided: Option<Outcome>) -> Ballot {
+fn judged(stages: &[Stage], own: Option<Outcome>, decided: Option<Outcome>) -> TaskState {
     let mut ballot = ballot(stages);
     if let Some(own) = own {
         ballot.on_own_outcome(own, Vec::new());
@@ -359,10 +359,10 @@ fn judged(stages: &[Stage], own: Option<Outcome>, decided: Option<Outcome>) -> B
     ballot
 }
 
-pub fn change_seat(ballot: &mut Ballot, number: u8, change: impl FnOnce(&mut Seat)) {
+pub fn change_seat(ballot: &mut TaskState, number: u8, change: impl FnOnce(&mut Assignment)) {
     let mut seat = ballot.leave(&lease(number)).unwrap();
     change(&mut seat);
-    ballot.sit(lease(number), seat);
+    ballot.assign(lease(number), seat);
 }
 
 pub fn claimed(outcome: Outcome) -> Stage {
@@ -379,8 +379,8 @@ fn every_ballot_leads_to_its_step() {
     let says = |text| claimed(outcome(text));
     let two = Rule::replicas(2);
     let rows: [(&[Stage], Step); 11] = [
-        (&[], Step::AddSeat),
-        (&[RUNNING], Step::AddSeat),
+        (&[], Step::Assign),
+        (&[RUNNING], Step::Assign),
         (&[RUNNING, RUNNING], Step::Wait),
         (&[BOUND, RUNNING], Step::Wait),
         (&[BOUND, BOUND], Step::Reveal(vec![lease(1), lease(2)])),
@@ -473,7 +473,7 @@ fn every_ballot_of_an_audit_leads_to_its_step() {
     let says = |text| claimed(outcome(text));
     let (by_others, here, agreed) = ((false, false), (true, false), (false, true));
     let rows: [(_, Option<Outcome>, &[Stage], Step); 13] = [
-        (by_others, None, &[], Step::AddSeat),
+        (by_others, None, &[], Step::Assign),
         (by_others, None, &[RUNNING], Step::Wait),
         (by_others, None, &[BOUND], Step::Reveal(vec![lease(1)])),
         (by_others, None, &[says("right")], Step::Agree),
@@ -524,7 +524,7 @@ fn a_late_commitment_is_revealed_even_after_the_decision() {
     let mut ballot = ballot(&[BOUND]);
     assert_eq!(
         Rule::replicas(3).step(&ballot),
-        Step::AddSeat,
+        Step::Assign,
         "one of three is not enough to ask"
     );
     ballot.on_own_outcome(outcome("right"), Vec::new());
@@ -567,7 +567,7 @@ fn a_commitment_after_a_reveal_does_not_count_towards_the_quorum() {
         "two claims, one of them late"
     );
     let mut unable = ballot.clone();
-    unable.count_late_seats();
+    unable.count_late_assignments();
     assert_eq!(
         two.step(&unable),
         Step::Decide(right),
@@ -597,7 +597,7 @@ fn one_seat_alone_has_nothing_to_hide() {
 }
 
 /// A claim of seat 1 on task 5 of the default job.
-fn claim(ballot: &mut Ballot, outcome: Outcome, salt: Option<Hash>) -> Result<(), ClaimError> {
+fn claim(ballot: &mut TaskState, outcome: Outcome, salt: Option<Hash>) -> Result<(), ClaimError> {
     let row = Claimed {
         task: 5,
         input: None,
@@ -652,7 +652,7 @@ fn a_claim_must_match_its_commitment() {
     );
     assert_eq!(claim(&mut ballot, outcome, Some(salt)), Ok(()));
     assert_eq!(
-        ballot.seats()[&lease(2)].stage,
+        ballot.assignments()[&lease(2)].stage,
         BOUND,
         "other seats are not affected"
     );
@@ -717,7 +717,7 @@ fn every_agreeing_worker_is_heard_and_paid_once() {
 
 #[test]
 fn only_small_outputs_that_the_claim_names_are_kept() {
-    let mut ballot = Ballot::default();
+    let mut ballot = TaskState::default();
     let [small, other] = [b"small", b"other"].map(|text| Bytes(text.to_vec()));
     let attached = [&small, &other]
         .map(|bytes| (BlobId::of(bytes), bytes.clone()))

@@ -294,12 +294,15 @@ fn pieces_of(is_stderr: bool, (offset, Bytes(bytes)): (u64, Bytes)) -> Vec<Outpu
 fn assignment(peer: &Peer, (job, task, device): Seat) -> Option<Option<Instant>> {
     let job = peer.jobs().get(&job).filter(|job| job.spec().is_native())?;
     let ballot = job
-        .ballots()
+        .task_states()
         .get(&task)
         .filter(|it| job.is_running() && !it.is_settled())?;
     if device == peer.me() {
         return (ballot.is_checking() || ballot.own().is_some()).then_some(None);
     }
-    let seat = ballot.seats().values().find(|seat| seat.worker == device)?;
+    let seat = ballot
+        .assignments()
+        .values()
+        .find(|seat| seat.worker == device)?;
     Some(Some(seat.assigned))
 }

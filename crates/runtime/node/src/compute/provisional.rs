@@ -91,7 +91,7 @@ impl Transcripts {
         if let Some(job) = jobs.of_lease(&piece.lease)
             && let Some(lease) = job.leases().get(&piece.lease)
             && lease.worker() == from
-            && lease.seats().contains(&0)
+            && lease.assignments().contains(&0)
             && let Some(transcript) = self.of(job)
         {
             transcript.write(piece.offset as usize, &piece.bytes);

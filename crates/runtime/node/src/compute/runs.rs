@@ -419,7 +419,7 @@ impl Begun {
 /// Whether this run repeats one that had no outcome on this device.
 fn has_failed_here(jobs: &Jobs, run: &RunId) -> bool {
     let task = jobs.task_of(run);
-    let ballot = task.and_then(|(job, task)| jobs.get(&job)?.ballots().get(&task));
+    let ballot = task.and_then(|(job, task)| jobs.get(&job)?.task_states().get(&task));
     ballot.is_some_and(|ballot| ballot.own_failures() > 0)
 }
 

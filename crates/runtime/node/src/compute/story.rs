@@ -13,7 +13,7 @@ use crate::statements::open_unchecked;
 use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
     FinalTask,
-    compute::{Record, verification::audit::batches::WindowId},
+    compute::{Record, verification::audit::batches::BatchId},
 };
 use pocketmesh_types::{JobId, PeerId, Policy, UnixTime};
 use pocketmesh_wire::envelope;
@@ -40,7 +40,7 @@ pub struct Story {
     /// The workers that decide a task by agreeing. `None` if the job is audited instead.
     replicas: Option<u8>,
     /// The audit windows that are neither final nor void.
-    windows: BTreeMap<WindowId, Window>,
+    windows: BTreeMap<BatchId, Window>,
     /// The final results that were counted.
     results: u64,
     /// The latest events, oldest first.
@@ -286,7 +286,7 @@ impl Story {
         }
     }
 
-    fn on_agreed(&mut self, window: WindowId, audits: u64, checkers: &[PeerId]) {
+    fn on_agreed(&mut self, window: BatchId, audits: u64, checkers: &[PeerId]) {
         let Some(&Window { worker, .. }) = self.windows.get(&window) else {
             return;
         };

@@ -152,7 +152,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
             driver.compute().belongings(),
         ),
         problems: problems(driver),
-        identity_elsewhere: driver.peer().has_double(),
+        identity_elsewhere: driver.peer().has_duplicate_identity(),
         is_free: members::is_free(driver.peer()),
     }
 }

@@ -167,7 +167,9 @@ fn is_queued(view: JobView<'_>) -> bool {
     view.spec().is_native()
         && view.waiting_tasks() > 0
         && view.own_runs().is_idle()
-        && view.live().all(|(_, granted)| granted.seats().is_empty())
+        && view
+            .live()
+            .all(|(_, granted)| granted.assignments().is_empty())
 }
 
 /// The job, or the level of its reduction that runs now.
@@ -365,7 +367,7 @@ fn lacks_groups(peer: &Peer, view: JobView<'_>) -> bool {
 fn standing(peer: &Peer, view: JobView<'_>) -> String {
     let workers = view.progress().workers;
     let believed = view.believed();
-    let seats = view.seats();
+    let seats = view.replicas();
     if !view.is_running() {
         "about to end".into()
     } else if view.is_ending() && view.spec().is_native() {

@@ -32,7 +32,7 @@ pub fn warnings(peer: &Peer, config: &Config, network: &Handle) -> Vec<Finding> 
 
 /// Tells an officer of each device that waits for its decision.
 pub fn undecided(peer: &Peer) -> impl Iterator<Item = Finding> {
-    let membership = peer.membership().filter(|it| it.is_officer());
+    let membership = peer.membership().filter(|it| it.is_admin());
     let devices = membership
         .into_iter()
         .flat_map(|it| it.members().undecided().values());

@@ -83,7 +83,7 @@ pub fn report(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<In
 
 /// The inputs for all seats, without those of tasks that this device has run itself.
 fn inputs_total(job: JobView<'_>, sent: &Activity) -> u64 {
-    let all = job.input_bytes().saturating_mul(job.seats() as u64);
+    let all = job.input_bytes().saturating_mul(job.replicas() as u64);
     let tasks = u64::from(job.spec().tasks).max(1);
     let open = tasks.saturating_sub(u64::from(job.finals().len()) + job.held() as u64);
     all.min(sent.bytes() + all / tasks * open)

@@ -59,7 +59,7 @@ pub fn card(peer: &Peer, config: &Config, network: &Handle, offerings: &[Offerin
 /// How this device uses the lookup outside its mesh, if its owner has switched that on.
 pub fn lookup(peer: &Peer, config: &Config) -> Option<Lookup> {
     let membership = peer.membership().filter(|_| config.lookup)?;
-    let roll = membership.roll();
+    let roll = membership.member_list();
     // A newcomer writes its reply only for the device that has invited it.
     let is_own = |ticket| {
         let signer = roll.invitation(ticket).map(|it| it.signer);
@@ -110,7 +110,7 @@ pub fn guest(peer: &Peer, ticket: &Ticket) -> Guest {
     let Some(membership) = peer.membership() else {
         return Guest::default();
     };
-    let (roll, members) = (membership.roll(), membership.members());
+    let (roll, members) = (membership.member_list(), membership.members());
     let places = Vec::from_iter(roll.places().filter(|it| it.owner == ticket.owner));
     let ids = BTreeSet::from_iter(roll.replaced_by(ticket.id()).map(|(place, _)| place));
     let replaced = places.iter().filter(|it| ids.contains(&it.id()));
@@ -137,7 +137,7 @@ pub fn mesh(peer: &Peer, config: &Config, network: &Handle, neighbours: Vec<Peer
     let membership = peer.membership();
     let role = match membership {
         Some(it) if it.is_founder() => MeshRole::Founder,
-        Some(it) if it.roll().is_deputy(&peer.me()) => MeshRole::Deputy,
+        Some(it) if it.member_list().is_deputy(&peer.me()) => MeshRole::Deputy,
         _ => MeshRole::Member,
     };
     let members = membership.map(Membership::members);
@@ -161,7 +161,7 @@ pub fn mesh(peer: &Peer, config: &Config, network: &Handle, neighbours: Vec<Peer
 fn invited(membership: &Membership) -> Vec<Invited> {
     let owners = membership.members().owners();
     let open = membership
-        .roll()
+        .member_list()
         .vacancies()
         .filter(|it| it.expires >= now());
     let mut invited = Vec::from_iter(open.map(|vacancy| Invited {
@@ -196,8 +196,8 @@ fn of_closed(peer: &Peer, membership: &Membership, network: &Handle) -> Vec<Mesh
             name: Some(member.name.clone()),
             owner: Some(member.owner_name().into()),
             owner_id: Some(member.place.owner.clone()),
-            is_deputy: membership.roll().is_deputy(&id),
-            is_founder: member.place.ticket == membership.roll().mesh(),
+            is_deputy: membership.member_list().is_deputy(&id),
+            is_founder: member.place.ticket == membership.member_list().mesh(),
             is_reachable: book.get(&id).is_some_and(|it| it.is_tested),
             is_here: id == peer.me(),
             is_connected: peer.peers().any(|other| *other == id),

@@ -20,7 +20,7 @@ use pocketmesh_protocol::{
             plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
         },
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use pocketmesh_types::{Auditors, JobSpec, Policy, Regime, Target};
 
@@ -134,7 +134,7 @@ pub fn beforehand(peer: &Peer, job: &JobSpec, asked: Option<AnswerRisk>, merged:
 }
 
 fn with_all_peers(peer: &Peer, plan: &mut AuditPlan, target: Target) -> Promise {
-    let seen = peer.reputation().windows();
+    let seen = peer.reputation().batch_counts();
     plan.regroup(
         seen,
         Census::of(peer.compatible_peers().map(|id| peer.group_of(id))),
@@ -212,7 +212,7 @@ fn of_small(target: Target) -> Promise {
 fn of_middle(
     plan: &AuditPlan,
     target: Target,
-    seen: Windows,
+    seen: BatchCounts,
     workers: usize,
     level: Level,
 ) -> Promise {
@@ -252,7 +252,7 @@ fn of_final_results(view: JobView<'_>, error: f64) -> f64 {
 }
 
 /// One peer runs each task, and some results are drawn after their delivery and run again.
-fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Promise {
+fn of_big(plan: &AuditPlan, target: Target, seen: BatchCounts, workers: usize) -> Promise {
     let (window, audits, own) = expected(plan, target, seen, workers);
     let saboteurs = aim(seen, target).saboteurs;
     // Workers have done audits that were counted on to be this device's, so the target is missed.
@@ -277,7 +277,7 @@ fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Pr
 }
 
 /// Before the first auction, this estimates what the job will get.
-fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
+fn of_unknown(view: JobView<'_>, target: Target, seen: BatchCounts, workers: usize) -> Promise {
     let regime = CheckedBy::Audits(Regime::Unknown);
     let auditors = Some(target.by);
     let is_big = view.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER;
@@ -306,9 +306,14 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
 }
 
 /// The expected results and audits of a window, and whether this peer does the audits.
-fn expected(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> (u32, u32, bool) {
+fn expected(
+    plan: &AuditPlan,
+    target: Target,
+    seen: BatchCounts,
+    workers: usize,
+) -> (u32, u32, bool) {
     let window = plan
-        .window(u32::try_from(workers).unwrap_or(u32::MAX))
+        .batch_size(u32::try_from(workers).unwrap_or(u32::MAX))
         .usual;
     let sample = plan.sample(seen, workers, window, target);
     (window, sample.count, sample.is_own)

@@ -2,7 +2,7 @@
 
 use crate::targets::any_signer::AnySigner;
 use arbitrary::{Error, Result, Unstructured};
-use pocketmesh_ledger::{Accounts, slices::Row};
+use pocketmesh_ledger::{Accounts, payment_batches::Row};
 use pocketmesh_types::{
     AgreementId, Auditors, BlobId, Bytes, Charge, ClaimId, Credits, Exit, Fuel, Hash, JobId,
     JobSpec, Lane, LeaseId, Native, NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId,

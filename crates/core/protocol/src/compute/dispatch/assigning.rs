@@ -14,7 +14,7 @@ use super::{
 use crate::{
     compute::{
         Course, Effect,
-        market::{sources::Holders, standing},
+        market::{sources::Sources, standing},
         pay::budget::{self, Budget},
         verification::{
             audit::{
@@ -24,7 +24,7 @@ use crate::{
             cross_checks::candidates::Candidates,
             second_runs::SecondRuns,
             tally::{OWN_FAILURES_MAX, Tally},
-            task_state::{Ballot, Seat, Stage},
+            task_state::{Assignment, Stage, TaskState},
         },
     },
     context::Context,
@@ -46,7 +46,7 @@ pub(super) const QUEUED_TASK_MAX: Duration = Duration::from_secs(10);
 ///
 /// It can read and change only its fields. It never decides a task, and never ends a lease.
 #[derive(Debug)]
-pub struct Seating<'a> {
+pub struct Assigning<'a> {
     pub(crate) job: JobId,
     pub(crate) spec: &'a JobSpec,
     /// `None` if the job has ended.
@@ -56,7 +56,7 @@ pub struct Seating<'a> {
     pub(crate) audits: &'a Audits,
     pub(crate) budget: &'a Budget,
     pub(crate) checkpoints: &'a mut Checkpoints,
-    pub(crate) holders: &'a Holders,
+    pub(crate) sources: &'a Sources,
     /// Until then, no task is given out.
     pub(crate) waits_until: Instant,
     pub(crate) own_runs: &'a mut OwnRuns,
@@ -67,7 +67,7 @@ pub struct Seating<'a> {
     pub(crate) second_runs: &'a mut SecondRuns,
 }
 
-impl Seating<'_> {
+impl Assigning<'_> {
     /// Gives every worker the tasks that it has room for.
     pub fn fill_all(&mut self, context: &mut Context) {
         self.draw_auditors(context);
@@ -75,7 +75,7 @@ impl Seating<'_> {
         if standing::has_files_for_few(self.spec) {
             leases.sort_by_cached_key(|lease| {
                 let worker = self.roster.get(lease)?.worker();
-                let lacks_files = !self.holders.contains(context, self.spec, &worker);
+                let lacks_files = !self.sources.contains(context, self.spec, &worker);
                 Some((
                     lacks_files,
                     context.reputation.deliveries().rank(worker, self.spec),
@@ -112,7 +112,7 @@ impl Seating<'_> {
             else {
                 break;
             };
-            sit(self.roster, self.tally, context.now, task, lease);
+            assign(self.roster, self.tally, context.now, task, lease);
             tasks.push(task);
         }
         self.give(context, lease, &tasks);
@@ -143,7 +143,7 @@ impl Seating<'_> {
             .fold(0, usize::saturating_add);
         room.min(
             self.tally
-                .seats_left(self.tasks.untouched())
+                .assignments_left(self.tasks.untouched())
                 .saturating_sub(sooner),
         )
     }
@@ -157,7 +157,7 @@ impl Seating<'_> {
         let mut able = candidates(context, self.roster, self.audits);
         able.retain(|it| self.affordable(context, &it.lease) > 0);
         for task in open {
-            let audit = self.tally.get(task).and_then(Ballot::audit);
+            let audit = self.tally.get(task).and_then(TaskState::audit);
             if audit.is_some_and(|audit| audit.is_delegated) {
                 self.draw_stand_in(context, task);
             } else {
@@ -174,7 +174,7 @@ impl Seating<'_> {
         };
         let group_of = |lease: &LeaseId| self.roster.get(lease).map(GrantedLease::group);
         let drawn = Vec::from_iter(ballot.drawn().filter_map(group_of));
-        able.retain(|it| self.may_seat(task, &it.lease) && !drawn.contains(&it.group));
+        able.retain(|it| self.may_assign(task, &it.lease) && !drawn.contains(&it.group));
 
         // A draw matters only if the result's worker and all earlier checkers are saboteurs.
         let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
@@ -198,7 +198,7 @@ impl Seating<'_> {
             let drawn = self.tally.auditors().of(task);
             let may_check = |lease: &LeaseId| {
                 self.affordable(context, lease) > 0
-                    && self.may_seat(task, lease)
+                    && self.may_assign(task, lease)
                     && drawn.iter().all(|it| self.roster.are_apart(lease, it))
             };
             let able = self.roster.stand_ins().map(|(&lease, _)| lease);
@@ -253,7 +253,7 @@ impl Seating<'_> {
                 continue;
             }
             overdue.retain(|&task| {
-                let is_taken = room > 0 && self.may_seat(task, &lease);
+                let is_taken = room > 0 && self.may_assign(task, &lease);
                 if is_taken {
                     room -= 1;
                     tasks.push(task);
@@ -261,7 +261,7 @@ impl Seating<'_> {
                 !is_taken
             });
             for &task in &tasks {
-                sit(self.roster, self.tally, context.now, task, lease);
+                assign(self.roster, self.tally, context.now, task, lease);
             }
             self.give(context, lease, &tasks);
         }
@@ -274,7 +274,7 @@ impl Seating<'_> {
             .tally
             .get(task)
             .into_iter()
-            .flat_map(|ballot| ballot.seats().keys());
+            .flat_map(|ballot| ballot.assignments().keys());
         self.parts.len(task) > limits::INLINE_BYTES_MAX as u64
             && leases
                 .filter_map(|lease| self.roster.get(lease))
@@ -362,11 +362,16 @@ impl Seating<'_> {
         };
         for digest_only in [false, true] {
             let is_asked = |task: &&TaskIndex| {
-                self.tally.seat(**task, &lease).is_some_and(|seat| {
+                self.tally.assignment(**task, &lease).is_some_and(|seat| {
                     matches!(seat.stage, Stage::Asked(..)) && seat.digest_only == digest_only
                 })
             };
-            let tasks: Vec<TaskIndex> = granted.seats().iter().filter(is_asked).copied().collect();
+            let tasks: Vec<TaskIndex> = granted
+                .assignments()
+                .iter()
+                .filter(is_asked)
+                .copied()
+                .collect();
             self.ask(context, lease, digest_only, &tasks);
         }
     }
@@ -391,7 +396,7 @@ impl Seating<'_> {
         let took: Vec<Option<Duration>> = tasks
             .iter()
             .filter(|task| granted.finish(**task))
-            .map(|&task| Some(took_since(self.tally.seat(task, &lease)?.assigned)))
+            .map(|&task| Some(took_since(self.tally.assignment(task, &lease)?.assigned)))
             .collect();
         if !took.is_empty() {
             for &took in took.iter().flatten() {
@@ -452,7 +457,7 @@ impl Seating<'_> {
 
     /// Whether a worker still waits for the task of one of its seats.
     fn awaits(&self, task: TaskIndex, lease: &LeaseId) -> bool {
-        let seat = self.tally.seat(task, lease);
+        let seat = self.tally.assignment(task, lease);
         seat.is_some_and(|seat| seat.stage == Stage::Running)
     }
 
@@ -463,13 +468,13 @@ impl Seating<'_> {
             self.own_runs.withdraw(task);
             self.second_runs.withdraw(task);
         }
-        let seats = self.tally.seats();
+        let seats = self.tally.replicas();
         let Some(ballot) = self.tally.get_mut(task) else {
             return true;
         };
         ballot.cancel_own_run();
         let needed = if ballot.audit().is_some() { 1 } else { seats };
-        if is_own || ballot.seats().len() < needed {
+        if is_own || ballot.assignments().len() < needed {
             return false;
         }
         self.tally.rate(task);
@@ -571,7 +576,7 @@ impl Seating<'_> {
             .live()
             .map(|(_, other)| other.running().len())
             .sum();
-        let share = (self.tally.seats_left(self.tasks.untouched()) + held)
+        let share = (self.tally.assignments_left(self.tasks.untouched()) + held)
             .div_ceil(self.roster.len().max(1));
         let may_queue = self.may_queue(granted);
         // False slots would bring a stranger more than its share of scarce tasks.
@@ -588,7 +593,9 @@ impl Seating<'_> {
         if room < granted.refill_min() {
             return 0;
         }
-        let open = granted.open_max().saturating_sub(granted.seats().len());
+        let open = granted
+            .open_max()
+            .saturating_sub(granted.assignments().len());
         room.min(open)
             .min(self.payable_room(context, lease))
             .min(self.affordable(context, lease))
@@ -611,7 +618,7 @@ impl Seating<'_> {
             return usize::MAX;
         };
         let bound = budget::terms().exposure_tasks(context.settlement.costliest(lease));
-        bound.saturating_sub(granted.seats().len() + context.settlement.unpaid(lease))
+        bound.saturating_sub(granted.assignments().len() + context.settlement.unpaid(lease))
     }
 
     /// How many more tasks a worker may be given that are not audits. The rest is reserved for
@@ -631,14 +638,14 @@ impl Seating<'_> {
         self.budget.affords(
             self.roster.get(lease).and_then(GrantedLease::price),
             context.settlement.cost_of(&self.job),
-            leases.filter_map(|granted| Some((granted.price()?, granted.seats().len()))),
+            leases.filter_map(|granted| Some((granted.price()?, granted.assignments().len()))),
         )
     }
 
     /// Whether the budget covers all seats of a new task, in addition to the seats that other tasks
     /// still want.
     fn affords_new(&self, context: &Context, lease: &LeaseId) -> bool {
-        let wanted = (self.tally.wanting().len() + 1).saturating_mul(self.tally.seats());
+        let wanted = (self.tally.wanting().len() + 1).saturating_mul(self.tally.replicas());
         !self.budget.is_limited() || self.affordable(context, lease) >= wanted
     }
 
@@ -656,7 +663,7 @@ impl Seating<'_> {
         searched: &mut Option<TaskIndex>,
     ) -> Option<TaskIndex> {
         while let Some(task) = self.tally.auditors().next_of(lease) {
-            if self.may_seat(task, lease) {
+            if self.may_assign(task, lease) {
                 return Some(task);
             }
             self.tally.auditors_mut().unassign(task, lease);
@@ -714,23 +721,23 @@ impl Seating<'_> {
         let wanting = self.tally.wanting();
         if searched.is_none() && !wanting.is_empty() {
             let from = u32::try_from(context.below(self.spec.tasks as usize)).unwrap_or(0);
-            if let Some(task) = self.tally.pick(from, |task| self.may_seat(task, lease)) {
+            if let Some(task) = self.tally.pick(from, |task| self.may_assign(task, lease)) {
                 return Some(task);
             }
         }
         let mut rest = wanting.range(searched.unwrap_or(0)..).copied();
-        let found = rest.find(|&task| self.may_seat(task, lease));
+        let found = rest.find(|&task| self.may_assign(task, lease));
         *searched = Some(found.unwrap_or(TaskIndex::MAX));
         found
     }
 
     /// Whether a worker may have a seat in a task. A task has at most one for each peer and each
     /// public prefix, and nobody audits itself. An audit counts the seats that it audits.
-    pub(super) fn may_seat(&self, task: TaskIndex, lease: &LeaseId) -> bool {
+    pub(super) fn may_assign(&self, task: TaskIndex, lease: &LeaseId) -> bool {
         let (Some(ballot), Some(granted)) = (self.tally.get(task), self.roster.get(lease)) else {
             return false;
         };
-        let is_begun = ballot.audit().is_some() || !ballot.seats().is_empty();
+        let is_begun = ballot.audit().is_some() || !ballot.assignments().is_empty();
         let may_check = ballot.audit().is_none_or(|audit| {
             !granted.is_debtor() && (audit.is_delegated || !granted.is_unverified())
         });
@@ -750,43 +757,54 @@ impl Seating<'_> {
 
     /// Whether a group may confirm itself, because neither this device nor another group can run
     /// the task. The report then states the bound for a clique, as it always does for replicas.
-    fn is_last_resort(&self, ballot: &Ballot) -> bool {
+    fn is_last_resort(&self, ballot: &TaskState) -> bool {
         let census = self.audits.plan().census();
         if ballot.audit().is_some() {
             ballot.own_failures() >= OWN_FAILURES_MAX && census.groups == 1
         } else {
             let has_given_up = ballot.own_failures() > 0 && !ballot.is_checking();
-            has_given_up && census.lacks_groups(self.tally.seats())
+            has_given_up && census.lacks_groups(self.tally.replicas())
         }
     }
 
-    fn shares_prefix(&self, ballot: &Ballot, held: Option<&Held>, granted: &GrantedLease) -> bool {
-        let prefix = granted.holder().prefix;
-        let prefix_of = |lease: LeaseId| self.roster.get(&lease)?.holder().prefix;
+    fn shares_prefix(
+        &self,
+        ballot: &TaskState,
+        held: Option<&Held>,
+        granted: &GrantedLease,
+    ) -> bool {
+        let prefix = granted.lessee().prefix;
+        let prefix_of = |lease: LeaseId| self.roster.get(&lease)?.lessee().prefix;
         let audited = held
             .filter(|_| ballot.audit().is_some())
             .into_iter()
-            .flat_map(Held::seats);
-        let mut seats = ballot.seats().keys().copied().chain(audited);
+            .flat_map(Held::assignments);
+        let mut seats = ballot.assignments().keys().copied().chain(audited);
         prefix.is_some() && seats.any(|lease| prefix_of(lease) == prefix)
     }
 }
 
 /// Gives a worker a seat in a task. Its lease and the task's ballot must agree on that.
-pub fn sit(roster: &mut Roster, tally: &mut Tally, now: Instant, task: TaskIndex, lease: LeaseId) {
+pub fn assign(
+    roster: &mut Roster,
+    tally: &mut Tally,
+    now: Instant,
+    task: TaskIndex,
+    lease: LeaseId,
+) {
     if let Some(granted) = roster.get_mut(&lease) {
-        granted.sit(task);
-        tally.sit(now, task, lease, granted.holder());
+        granted.assign(task);
+        tally.assign(now, task, lease, granted.lessee());
     }
 }
 
 /// Removes that seat from both.
-pub fn unseat(
+pub fn unassign(
     roster: &mut Roster,
     tally: &mut Tally,
     task: TaskIndex,
     lease: &LeaseId,
-) -> Option<Seat> {
+) -> Option<Assignment> {
     roster.leave(task, [*lease]);
     tally.leave(task, lease)
 }

@@ -2,7 +2,7 @@
 //! audits. specs/protocol/jobs.md §5, specs/protocol/verification.md §1.
 
 use super::{
-    assigning::{QUEUED_TASK_MAX, Seating},
+    assigning::{Assigning, QUEUED_TASK_MAX},
     leases::lease::GrantedLease,
     own_runs::Fitness,
 };
@@ -11,7 +11,7 @@ use crate::{
         Effect, Event, Run, RunId,
         effect::Start,
         pay::budget::Spending,
-        verification::task_state::{Ballot, Seat, Stage},
+        verification::task_state::{Assignment, Stage, TaskState},
         worker::queue_depth::QUEUED_MAX,
     },
     context::Context,
@@ -29,7 +29,7 @@ const CONFIRMATIONS_AT_ONCE: usize = 16;
 /// Workers that have no task for this long wait for more than a payment or the disk. *Guess*.
 const DEADLOCK_AFTER: Duration = Duration::from_secs(5);
 
-impl Seating<'_> {
+impl Assigning<'_> {
     /// Whether tasks may be given out now.
     pub(crate) fn may_place(&self, context: &Context) -> bool {
         self.is_onward() && context.now >= self.waits_until && !context.capacity.is_disk_full()
@@ -61,7 +61,7 @@ impl Seating<'_> {
     /// replicas, and at the end of the job those of hedges.
     fn stand_in(&mut self, context: &Context) {
         let census = self.audits.plan().census();
-        let seats = self.tally.seats();
+        let seats = self.tally.replicas();
         if !census.has_crowd() || self.own_runs.waiting() > 0 {
             return;
         }
@@ -95,7 +95,7 @@ impl Seating<'_> {
                 .saturating_sub(self.own_runs.made_up()),
             mean_fuel: self.tasks.expected_fuel(),
         };
-        let covered = self.budget.covers_at(ask, self.tally.seats(), spending);
+        let covered = self.budget.covers_at(ask, self.tally.replicas(), spending);
         while self.own_runs.made_up() < covered
             && self.own_runs.running() + self.own_runs.waiting() < CONFIRMATIONS_AT_ONCE
         {
@@ -120,7 +120,7 @@ impl Seating<'_> {
         };
         let is_deadlocked = workers().all(waits)
             && workers().any(GrantedLease::is_far_ahead)
-            && workers().count() >= self.tally.seats();
+            && workers().count() >= self.tally.replicas();
         if is_deadlocked && self.is_onward() && self.own_runs.is_idle() {
             self.take_some(self.tally.half_done());
         }
@@ -240,18 +240,22 @@ impl Seating<'_> {
             return None;
         }
         let here = self.own_runs.each()?;
-        let waits = self.tally.ballots().iter().filter_map(|(&task, ballot)| {
-            // Outputs that are slow on the line delay the job as a slow run does.
-            let is_awaited =
-                |seat: &Seat| seat.stage == Stage::Running || ballot.decided().is_some();
-            let seats = ballot.seats().iter();
-            let left = seats
-                .filter(|(_, seat)| ballot.awaits_result() && is_awaited(seat))
-                .map(|(lease, seat)| self.time_left(now, lease, seat, here))
-                .chain(self.time_of_checks(now, task, here))
-                .max()?;
-            self.tally.may_take_here(task).then_some((left, task))
-        });
+        let waits = self
+            .tally
+            .task_states()
+            .iter()
+            .filter_map(|(&task, ballot)| {
+                // Outputs that are slow on the line delay the job as a slow run does.
+                let is_awaited =
+                    |seat: &Assignment| seat.stage == Stage::Running || ballot.decided().is_some();
+                let seats = ballot.assignments().iter();
+                let left = seats
+                    .filter(|(_, seat)| ballot.awaits_result() && is_awaited(seat))
+                    .map(|(lease, seat)| self.time_left(now, lease, seat, here))
+                    .chain(self.time_of_checks(now, task, here))
+                    .max()?;
+                self.tally.may_take_here(task).then_some((left, task))
+            });
         let (left, task) = waits.max()?;
         // The task may be done, and its result only waits for a batch.
         (left > here + limits::BATCH_WAIT).then_some(task)
@@ -282,7 +286,13 @@ impl Seating<'_> {
     }
 
     /// The expected time until a seat's result is final, if a task takes `here` on this device.
-    fn time_left(&self, now: Instant, lease: &LeaseId, seat: &Seat, here: Duration) -> Duration {
+    fn time_left(
+        &self,
+        now: Instant,
+        lease: &LeaseId,
+        seat: &Assignment,
+        here: Duration,
+    ) -> Duration {
         let usual = self.roster.get(lease).and_then(GrantedLease::usual);
         if seat.is_believed && usual.is_none() {
             // It may still be fetching or compiling. If it is first after all, its claim decides.
@@ -320,7 +330,7 @@ impl Seating<'_> {
         self.own_runs.start(context.now);
         let run = RunId(context.next_number());
         let job = self.job;
-        if self.tally.get(task).is_some_and(Ballot::is_disputed) {
+        if self.tally.get(task).is_some_and(TaskState::is_disputed) {
             context.notify(Event::Disputed { job, task });
         }
         let input = self.parts.input(task);

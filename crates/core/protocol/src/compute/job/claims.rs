@@ -5,10 +5,10 @@ use crate::{
     compute::{
         self, Course, Event, Executed, NoOutcome, Record,
         dispatch::{
-            assigning::unseat,
+            assigning::unassign,
             leases::{
                 heartbeats::MISSED_AFTER,
-                lease::{GrantedLease, Holder, Relation},
+                lease::{GrantedLease, Lessee, Relation},
             },
             native::devices::Device,
         },
@@ -67,12 +67,12 @@ impl Job {
                 Some(Committing::Known) | None => {}
             }
         }
-        self.counts.executions += self.seating().finish(context, lease, &bound) as u64;
+        self.counts.executions += self.assigning().finish(context, lease, &bound) as u64;
         self.steps(context, &bound);
         if is_broken {
             self.break_with(context, lease, "two commitments for one task");
         } else {
-            self.seating().fill(context, lease);
+            self.assigning().fill(context, lease);
         }
     }
 
@@ -96,7 +96,7 @@ impl Job {
     /// A claim that we have asked for shows the round trip under the job's own load.
     fn measure_line(&self, context: &mut Context, claim: &Claim) {
         if let Some(row) = claim.results.first()
-            && let Some(seat) = self.tally.seat(row.task, &claim.lease)
+            && let Some(seat) = self.tally.assignment(row.task, &claim.lease)
             && let Stage::Asked(_, since) = seat.stage
         {
             context
@@ -174,13 +174,13 @@ impl Job {
                 Err(_) => is_broken = true,
             }
         }
-        self.counts.executions += self.seating().finish(context, lease, &claimed) as u64;
+        self.counts.executions += self.assigning().finish(context, lease, &claimed) as u64;
         self.steps(context, &claimed);
         self.settle_late(context, &claimed);
         if is_broken {
             self.break_with(context, lease, "a claim that does not match its commitment");
         } else {
-            self.seating().fill(context, lease);
+            self.assigning().fill(context, lease);
         }
     }
 
@@ -194,7 +194,7 @@ impl Job {
         };
         // A worker repeats its claims when it reconnects. They are paid once, and count once.
         let due = claim.results.iter().filter(|row| {
-            let seat = self.tally.seat(row.task, &claim.lease);
+            let seat = self.tally.assignment(row.task, &claim.lease);
             seat.is_some_and(|seat| !matches!(seat.stage, Stage::Claimed(..)))
         });
         let fuels = due.map(|row| row.outcome.fuel);
@@ -212,7 +212,7 @@ impl Job {
         report: &NativeReport,
     ) -> Vec<TaskIndex> {
         let lease = report.lease;
-        let holder = Holder::unpaid(worker, relation, report.slots);
+        let holder = Lessee::unpaid(worker, relation, report.slots);
         if !self.resuming().may_go_on(context, &holder) {
             return Vec::new();
         }
@@ -224,7 +224,7 @@ impl Job {
         }
         let resumed = self.resuming().on_report(context, worker, relation, report);
         // The worker goes on with a task that it has, and claims a finished one again.
-        self.seating().give(context, lease, &resumed.assigned);
+        self.assigning().give(context, lease, &resumed.assigned);
         if self.is_ending() {
             self.stop_worker(context, lease);
         }
@@ -243,11 +243,11 @@ impl Job {
         }
         let mut returned = Vec::new();
         for &task in &back.tasks {
-            let seat = self.tally.seat(task, &lease);
+            let seat = self.tally.assignment(task, &lease);
             if seat.is_none_or(|seat| seat.stage != Stage::Running) {
                 continue;
             }
-            unseat(&mut self.roster, &mut self.tally, task, &lease);
+            unassign(&mut self.roster, &mut self.tally, task, &lease);
             returned.push(task);
             // In a shortage, this device may have failed to serve the input.
             if has_failed && !context.capacity.is_disk_full() {
@@ -284,7 +284,7 @@ impl Job {
         for task in returned {
             self.finals().forget_if_heard(task);
         }
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
         self.hiring().hurry(context);
     }
 
@@ -294,7 +294,7 @@ impl Job {
             self.run_here(task);
         } else if self.is_ending() {
             // Its checkpoint stays for a rerun.
-        } else if self.seating().may_run_here(context) && self.seating().may_take_here(task) {
+        } else if self.assigning().may_run_here(context) && self.assigning().may_take_here(task) {
             // No worker gets a task that this device has taken, so it has only one outcome.
             self.tally.take_here(task);
             self.own_runs.request(task);
@@ -344,7 +344,7 @@ impl Job {
         // This comes first, so that the worker does not get its own tasks again.
         self.roster.exclude(worker);
         self.reliance.on_refuted(worker);
-        for task in self.auditing().void(context, &worker) {
+        for task in self.auditing().invalidate(context, &worker) {
             self.reopen(context, task);
             self.steps(context, self.spec.check_of(task).as_slice());
         }
@@ -365,7 +365,7 @@ impl Job {
                 self.reopen(context, task);
             }
         }
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
         self.hiring().hurry(context);
         true
     }
@@ -380,13 +380,13 @@ impl Job {
     pub(super) fn reopen(&mut self, context: &mut Context, task: TaskIndex) {
         let ballot = self.tally.open(task);
         ballot.reopen();
-        let seats = ballot.seats().iter();
+        let seats = ballot.assignments().iter();
         let gone: Vec<LeaseId> = seats
             .filter(|(_, seat)| self.roster.is_excluded(&seat.worker))
             .map(|(&lease, _)| lease)
             .collect();
         for lease in &gone {
-            unseat(&mut self.roster, &mut self.tally, task, lease);
+            unassign(&mut self.roster, &mut self.tally, task, lease);
         }
         self.steps(context, &[task]);
     }
@@ -397,7 +397,7 @@ impl Job {
         context: &mut Context,
         parts: Vec<(TaskIndex, Option<TaskInput>)>,
     ) {
-        if let Some(hopeless) = self.seating().on_parts_read(context, parts) {
+        if let Some(hopeless) = self.assigning().on_parts_read(context, parts) {
             for task in hopeless {
                 if self.spec.checked_by(task).is_some() {
                     self.end_check(context, task, None);
@@ -405,7 +405,7 @@ impl Job {
                     self.finals().give_up(task, None);
                 }
             }
-            self.seating().fill_all(context);
+            self.assigning().fill_all(context);
         }
     }
 
@@ -431,7 +431,7 @@ impl Job {
             };
             if is_found {
                 self.outputs.add(task, item);
-            } else if self.awaits_holder(task, &outcome) {
+            } else if self.awaits_source(task, &outcome) {
                 self.outputs.postpone(task);
                 continue;
             } else {
@@ -446,7 +446,7 @@ impl Job {
     }
 
     /// Whether all workers that have claimed this outcome are away, and may still come back.
-    fn awaits_holder(&mut self, task: TaskIndex, outcome: &Outcome) -> bool {
+    fn awaits_source(&mut self, task: TaskIndex, outcome: &Outcome) -> bool {
         let seats = self.tally.get(task).map(|ballot| ballot.agreeing(outcome));
         let watching = self.watching();
         seats.is_some_and(|it| !it.is_empty() && it.iter().all(|(lease, _)| watching.awaits(lease)))
@@ -456,7 +456,7 @@ impl Job {
     pub(super) fn fetch_postponed(&mut self, context: &mut Context) {
         for task in self.outputs.take_postponed() {
             match self.tally.get(task).and_then(|ballot| ballot.decided()) {
-                Some(outcome) if self.awaits_holder(task, &outcome) => self.outputs.postpone(task),
+                Some(outcome) if self.awaits_source(task, &outcome) => self.outputs.postpone(task),
                 Some(outcome) => self.finals().settle_or_fetch(context, task, &outcome),
                 None => {}
             }
@@ -483,7 +483,7 @@ impl Job {
         }
         ballot.withdraw_decision();
         for (lease, worker) in seats {
-            unseat(&mut self.roster, &mut self.tally, task, &lease);
+            unassign(&mut self.roster, &mut self.tally, task, &lease);
             if !context.mesh.is_compatible(&worker) {
                 continue;
             }
@@ -499,7 +499,7 @@ impl Job {
             }
         }
         self.steps(context, &[task]);
-        self.seating().fill_all(context);
+        self.assigning().fill_all(context);
     }
 }
 
@@ -518,16 +518,16 @@ impl Job {
                 continue;
             };
             match step {
-                Step::AddSeat | Step::RunHere if self.auditing().is_needless_check(task) => {
+                Step::Assign | Step::RunHere if self.auditing().is_needless_check(task) => {
                     self.end_check(context, task, None);
                 }
-                Step::Wait | Step::AddSeat => {}
+                Step::Wait | Step::Assign => {}
                 Step::Reveal(mut leases) => {
                     // The first worker attaches the outputs. They take turns, batch by batch.
                     let first = tasks[0] as usize / tasks.len() % leases.len().max(1);
                     leases.rotate_left(first);
                     let terms = AskTerms {
-                        wanted: self.tally.seats(),
+                        wanted: self.tally.replicas(),
                         is_here: self.tasks.is_final(task),
                         now: context.now,
                     };
@@ -551,7 +551,7 @@ impl Job {
             self.tally.rate(task);
         }
         for ((lease, digest_only), tasks) in asks {
-            self.seating().ask(context, lease, digest_only, &tasks);
+            self.assigning().ask(context, lease, digest_only, &tasks);
         }
     }
 
@@ -604,11 +604,11 @@ impl Job {
             }
             Err(_) if ballot.is_spot_check() => self.finals().forget(task),
             Err(NoOutcome::ProgramRefused) if self.spec.is_native() => {
-                self.seating().on_unfit(task);
+                self.assigning().on_unfit(task);
                 self.hiring().hurry(context);
             }
             Err(_) if self.spec.is_native() && self.life.course() != Some(Course::Onward) => {
-                self.seating().leave(task);
+                self.assigning().leave(task);
             }
             Err(_) if is_check => {
                 ballot.cancel_own_run();
@@ -632,7 +632,7 @@ impl Job {
     /// Our own run produced no outcome, and nobody disputes the task, so other workers check it.
     /// Returns whether they can.
     fn leave_to_others(&mut self, context: &mut Context, task: TaskIndex) -> bool {
-        if self.seating().release_here(task) {
+        if self.assigning().release_here(task) {
             self.steps(context, &[task]);
             self.hiring().hurry(context);
             return self.hiring().has_candidates(context);
@@ -666,7 +666,7 @@ impl Job {
             self.outgrow_size(context);
             return true;
         }
-        ballot.count_late_seats();
+        ballot.count_late_assignments();
         let can_others = ballot.returned() < RETURNED_MAX && rule.step(ballot) != Step::RunHere;
         if can_others {
             self.steps(context, &[task]);
@@ -684,7 +684,7 @@ impl Job {
 
     /// The job is too large to be run here, so another rule decides its tasks.
     fn outgrow_size(&mut self, context: &mut Context) {
-        let seen = context.reputation.windows();
+        let seen = context.reputation.batch_counts();
         let workers = self.roster.strangers();
         self.audits.plan_mut().regroup(seen, self.roster.census());
         self.audits.plan_mut().outgrow(seen, workers);
@@ -701,7 +701,7 @@ impl Job {
             return;
         }
         self.tally.set_rule(rule);
-        let tasks: Vec<TaskIndex> = self.tally.ballots().keys().copied().collect();
+        let tasks: Vec<TaskIndex> = self.tally.task_states().keys().copied().collect();
         self.steps(context, &tasks);
     }
 
@@ -722,7 +722,7 @@ impl Job {
         };
         let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
         for (lease, claim, claimed) in dissenters.into_iter().flatten() {
-            if let Some(seat) = unseat(&mut self.roster, &mut self.tally, task, &lease) {
+            if let Some(seat) = unassign(&mut self.roster, &mut self.tally, task, &lease) {
                 let refutation = Refutation {
                     worker: seat.worker,
                     lease,
@@ -746,7 +746,7 @@ impl Job {
             context.emit(compute::Effect::SuspendTrust { worker, job });
         }
         if let Some(granted) = self.roster.get_mut(&lease) {
-            granted.add_voided();
+            granted.add_invalidated();
         }
         self.end_as_refuted(context, worker);
     }
@@ -824,7 +824,7 @@ impl Job {
         most: usize,
         usable: &[PeerId],
     ) -> usize {
-        if !self.seating().may_place(context) {
+        if !self.assigning().may_place(context) {
             return 0;
         }
         let Some(device) = device else {
@@ -836,15 +836,15 @@ impl Job {
         };
         self.keep_watch(context);
         let tasks = self.placing().place_with(context, lease, most, usable);
-        self.seating().give(context, lease, &tasks);
+        self.assigning().give(context, lease, &tasks);
         tasks.len()
     }
 
     /// Lets short tasks wait at those of the `usable` devices that are busy with such tasks.
     pub fn queue_ahead(&mut self, context: &mut Context, usable: &[PeerId]) {
-        if self.seating().may_place(context) {
+        if self.assigning().may_place(context) {
             for (lease, tasks) in self.placing().queue_ahead(context, usable) {
-                self.seating().give(context, lease, &tasks);
+                self.assigning().give(context, lease, &tasks);
             }
         }
     }

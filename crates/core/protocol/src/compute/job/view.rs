@@ -13,7 +13,8 @@ use crate::{
         pay::late_costs::Late,
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
         verification::{
-            cross_checks::tolerance::Level, outputs::Outputs, plan::AuditPlan, task_state::Ballot,
+            cross_checks::tolerance::Level, outputs::Outputs, plan::AuditPlan,
+            task_state::TaskState,
         },
     },
     context::Context,
@@ -212,8 +213,8 @@ impl<'a> JobView<'a> {
     }
 
     /// The number of workers that must agree on each task.
-    pub fn seats(self) -> usize {
-        self.0.tally.seats()
+    pub fn replicas(self) -> usize {
+        self.0.tally.replicas()
     }
 
     /// The number of its tasks that this device itself runs at once. With 0, it runs only what it
@@ -238,7 +239,7 @@ impl<'a> JobView<'a> {
 
     /// The number of final results that rest on the word of each trusted worker or lender.
     pub fn unchecked(self) -> &'a BTreeMap<PeerId, u64> {
-        self.0.spot_checks.unchecked()
+        self.0.trust_samples.unchecked()
     }
 
     /// Whether a worker owes an answer to this inquiry.
@@ -320,8 +321,8 @@ impl<'a> JobView<'a> {
     }
 
     /// What is known about the tasks under way.
-    pub fn ballots(self) -> &'a BTreeMap<TaskIndex, Box<Ballot>> {
-        self.0.tally.ballots()
+    pub fn task_states(self) -> &'a BTreeMap<TaskIndex, Box<TaskState>> {
+        self.0.tally.task_states()
     }
 
     /// The number of tasks under way that want another worker, without audits.
@@ -350,8 +351,8 @@ impl<'a> JobView<'a> {
     }
 
     /// Whether results of a worker wait for their audits.
-    pub fn has_window(self, worker: &PeerId) -> bool {
-        self.0.audits.has_window(worker)
+    pub fn has_batch(self, worker: &PeerId) -> bool {
+        self.0.audits.has_batch(worker)
     }
 
     /// Whether a worker gets no more tasks of this job.
@@ -370,7 +371,7 @@ impl<'a> JobView<'a> {
                 .chain(beside)
                 .map(move |worker| (task, worker))
         });
-        let claimed = self.ballots().iter().flat_map(|(&task, ballot)| {
+        let claimed = self.task_states().iter().flat_map(|(&task, ballot)| {
             let claims = ballot.claims();
             claims.map(move |(worker, ..)| (task, worker))
         });
@@ -387,14 +388,14 @@ impl<'a> JobView<'a> {
     /// A job's progress.
     pub fn progress(self) -> Progress {
         // After the end, only late seats still run.
-        let is_running = |ballot: &Ballot| match self.phase() {
+        let is_running = |ballot: &TaskState| match self.phase() {
             Phase::Over(_) => ballot.running_since().is_some(),
             _ if self.is_paused() || self.spec().is_native() => {
                 ballot.running_since().is_some() || ballot.is_checking()
             }
             _ => ballot.decided().is_none(),
         };
-        let ballots = self.ballots().values();
+        let ballots = self.task_states().values();
         // Short native tasks may wait at their workers.
         let native = self.live().filter(|_| self.spec().is_native());
         let queued = native.map(|(_, it)| it.running().len().saturating_sub(it.slots().into()));
@@ -415,7 +416,7 @@ impl<'a> JobView<'a> {
         let held = self.0.audits.held().values();
         held.map(|held| held.claim)
             .chain(self.0.tally.claims())
-            .chain(self.0.spot_checks.claims())
+            .chain(self.0.trust_samples.claims())
             .collect()
     }
 

@@ -5,7 +5,7 @@ use crate::{
     compute::{
         End, Record,
         job::{Job, view::JobView},
-        verification::audit::batches::{Window, WindowId},
+        verification::audit::batches::{AuditBatch, BatchId},
     },
     context::Context,
     effect::Reply,
@@ -25,10 +25,10 @@ enum Decision {
     Finals(JobId, Vec<TaskIndex>),
     Draw {
         job: JobId,
-        window: WindowId,
+        window: BatchId,
         is_own: bool,
     },
-    Window(JobId, WindowId, Box<Window>),
+    AuditBatch(JobId, BatchId, Box<AuditBatch>),
     End(JobId, End, UnixTime),
     Course(CommandId),
 }
@@ -85,7 +85,7 @@ impl Decisions {
                 window: number,
             });
             self.0
-                .insert(record, Decision::Window(id, number, Box::new(window)));
+                .insert(record, Decision::AuditBatch(id, number, Box::new(window)));
         }
         had_doubted || delivered.has_reopened
     }
@@ -145,9 +145,11 @@ impl Decisions {
             } => table.change(context, job, |job, context| {
                 job.on_draw_stored(context, window, is_own);
             }),
-            Decision::Window(id, number, window) => table.change(context, id, |job, context| {
-                job.finals().on_window_stored(context, number, &window);
-            }),
+            Decision::AuditBatch(id, number, window) => {
+                table.change(context, id, |job, context| {
+                    job.finals().on_batch_stored(context, number, &window);
+                })
+            }
             Decision::Course(command) => context.reply(command, Reply::Steered),
             Decision::End(id, end, at) => {
                 table.change(context, id, |job, context| {

@@ -307,7 +307,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::Checkpointed {
             task, checkpoint, ..
         } => job.finals().restore_checkpoint(task, checkpoint),
-        Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
+        Record::WindowFinal { window, .. } => job.finals().restore_batch(context, window),
         Record::Refuted {
             task,
             worker,

@@ -105,7 +105,7 @@ impl Estimating<'_> {
                 .chain(unknown),
         );
         let mut plan = self.audits.plan().clone();
-        let seen = context.reputation.windows();
+        let seen = context.reputation.batch_counts();
         plan.regroup(seen, census);
         if plan.regime() == Regime::Unknown && census.workers > 0 {
             plan.outgrow(seen, census.workers);
@@ -141,7 +141,7 @@ impl Estimating<'_> {
             takes_part,
             members: rate_of(true),
             strangers: rate_of(false),
-            checks: plan.checks(context.reputation.windows(), self.level()),
+            checks: plan.checks(context.reputation.batch_counts(), self.level()),
             line,
         }
     }

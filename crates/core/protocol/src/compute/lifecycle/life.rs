@@ -5,7 +5,7 @@ use crate::{
         Course, End,
         status::{Phase, WaitReason},
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use alloc::string::String;
 use core::time::Duration;
@@ -22,7 +22,7 @@ pub struct Life {
     idle_since: Option<Instant>,
     waited_for: Option<WaitReason>,
     why_expired: Option<String>,
-    seen_at_end: Option<Windows>,
+    seen_at_end: Option<BatchCounts>,
     is_restored: bool,
     was_paused: bool,
     waits_until: Instant,
@@ -99,7 +99,7 @@ impl Life {
 
     /// How the audit windows of all jobs had ended when this one did. Later jobs do not change its
     /// error bound.
-    pub fn seen_at_end(&self) -> Option<Windows> {
+    pub fn seen_at_end(&self) -> Option<BatchCounts> {
         self.seen_at_end
     }
 
@@ -172,7 +172,7 @@ impl Life {
     }
 
     /// Returns the end of the job once, so that the caller stores it.
-    pub fn take_end(&mut self, seen: Windows) -> Option<End> {
+    pub fn take_end(&mut self, seen: BatchCounts) -> Option<End> {
         let Phase::Closing(end) = self.phase else {
             return None;
         };
@@ -198,8 +198,8 @@ mod tests {
         assert!(life.end(End::Stopped) && !life.end(End::Complete));
         life.on_deadline(Some(WaitReason::NoPeers));
         assert_eq!(life.waited_for(), None);
-        assert_eq!(life.take_end(Windows::default()), Some(End::Stopped));
-        assert_eq!(life.take_end(Windows::default()), None);
+        assert_eq!(life.take_end(BatchCounts::default()), Some(End::Stopped));
+        assert_eq!(life.take_end(BatchCounts::default()), None);
         assert!(!life.is_over(), "the end is not on disk yet");
     }
 

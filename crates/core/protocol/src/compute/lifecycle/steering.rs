@@ -11,7 +11,7 @@ use crate::{
         pay::budget::Budget,
         status::Counts,
         verification::{
-            audit::pending::Audits, outputs::Outputs, tally::Tally, task_state::Ballot,
+            audit::pending::Audits, outputs::Outputs, tally::Tally, task_state::TaskState,
         },
     },
     context::Context,
@@ -101,7 +101,7 @@ impl Steering<'_> {
 
     /// Whether results were delivered that wait for an audit, or for our own run.
     fn has_unchecked(&self) -> bool {
-        let mut ballots = self.tally.ballots().values();
+        let mut ballots = self.tally.task_states().values();
         !self.audits.is_empty()
             || ballots.any(|ballot| {
                 ballot.is_checking() && !ballot.is_spot_check() && ballot.claims().next().is_some()
@@ -110,9 +110,9 @@ impl Steering<'_> {
 
     /// Whether native tasks have begun whose results are not settled.
     fn has_attempts(&self) -> bool {
-        let mut ballots = self.tally.ballots().values();
-        let has_begun = |ballot: &Ballot| {
-            ballot.is_checking() || !ballot.seats().is_empty() || ballot.decided().is_some()
+        let mut ballots = self.tally.task_states().values();
+        let has_begun = |ballot: &TaskState| {
+            ballot.is_checking() || !ballot.assignments().is_empty() || ballot.decided().is_some()
         };
         self.is_native
             && (self.attempts.repeated().next().is_some()
@@ -120,7 +120,7 @@ impl Steering<'_> {
     }
 
     /// Whether all windows close now, however few results they have.
-    pub fn closes_windows(&self) -> bool {
+    pub fn closes_batches(&self) -> bool {
         match self.life.course() {
             Some(Course::Paused) => self.is_quiet(),
             // Tasks under way are not waited for. Those that end during the audits share a window.

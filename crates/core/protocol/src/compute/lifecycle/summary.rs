@@ -17,7 +17,7 @@ use crate::{
     reputation::Reputation,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
-use pocketmesh_ledger::slices::Row;
+use pocketmesh_ledger::payment_batches::Row;
 use pocketmesh_types::{Credits, JobSpec, PeerId, Regime, Target};
 
 /// The part of a job that sums it up. It changes nothing.
@@ -46,7 +46,7 @@ impl Summing<'_> {
         }
         let workers = self.workers();
         let plan = self.audits.plan();
-        let seen = self.life.seen_at_end().unwrap_or(reputation.windows());
+        let seen = self.life.seen_at_end().unwrap_or(reputation.batch_counts());
         let saboteurs_ppm = match plan.target() {
             Some(target) => aim(seen, target).saboteurs.0,
             None => Target::default().saboteurs_ppm,
@@ -103,11 +103,11 @@ impl Summing<'_> {
         let mut rows: BTreeMap<PeerId, WorkerView> = BTreeMap::new();
         for granted in self.roster.leases().values() {
             let worker = granted.worker();
-            let price = granted.holder().price;
+            let price = granted.lessee().price;
             let row = rows.entry(worker).or_insert_with(|| WorkerView {
                 worker,
                 relation: granted.relation(),
-                ask: granted.holder().ask,
+                ask: granted.lessee().ask,
                 price,
                 done: 0,
                 running: 0,
@@ -133,7 +133,7 @@ impl Summing<'_> {
 
     /// The cost of each seat in the last results, which go to disk together with the job's end.
     fn about_to_be_accepted(&self) -> impl Iterator<Item = Credits> {
-        let ballots = self.tally.ballots().iter();
+        let ballots = self.tally.task_states().iter();
         let last =
             ballots.filter(|&(&task, _)| !self.life.is_running() && self.tasks.is_storing(task));
         last.flat_map(move |(&task, ballot)| {

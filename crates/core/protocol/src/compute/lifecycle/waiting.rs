@@ -66,7 +66,7 @@ impl Waiting<'_> {
     /// The number of tasks that wait for a device.
     pub fn tasks(&self) -> usize {
         match self.life.course() {
-            Some(Course::Onward) => self.tally.seats_left(self.tasks.untouched()),
+            Some(Course::Onward) => self.tally.assignments_left(self.tasks.untouched()),
             Some(Course::Paused | Course::Ending(_)) | None => 0,
         }
     }
@@ -175,7 +175,7 @@ impl Waiting<'_> {
         // An audit that this device cannot run needs a second worker.
         let seats = self
             .tally
-            .seats()
+            .replicas()
             .max(1 + usize::from(self.audits.plan().has_delegated()));
         // specs/protocol/fleet.md §5: the result of one believed worker suffices.
         let mut employed = self.roster.employed();
@@ -184,7 +184,7 @@ impl Waiting<'_> {
             WaitReason::Paused
         } else if context.capacity.is_disk_full() {
             WaitReason::DiskFull
-        } else if workers == 0 && self.hiring.holders().are_awaited(context.now) {
+        } else if workers == 0 && self.hiring.sources().are_awaited(context.now) {
             WaitReason::NextOffer
         } else if self.spec.is_native() && self.is_queued(context) {
             WaitReason::Queued
@@ -296,7 +296,7 @@ impl Waiting<'_> {
         let mut is_unpaid = true;
         let mut is_resting = true;
         for (lease, granted) in self.roster.employed() {
-            let unpaid = granted.seats().len() + settlement.unpaid(lease);
+            let unpaid = granted.assignments().len() + settlement.unpaid(lease);
             let slice = budget::terms().slice(settlement.costliest(lease));
             is_unpaid &= granted.is_paid() && unpaid >= slice;
             is_resting &= granted.quota() == 0;

@@ -18,7 +18,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_ledger::slices::Terms as PaymentTerms;
+use pocketmesh_ledger::payment_batches::Terms as PaymentTerms;
 use pocketmesh_types::{
     Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Prefix, Price, TaskIndex,
     UnixTime, limits,

@@ -21,7 +21,7 @@ use crate::{
         dispatch::{
             leases::{
                 heartbeats::HEARTBEAT,
-                lease::{GRACE, GrantedLease, Holder, Relation},
+                lease::{GRACE, GrantedLease, Lessee, Relation},
                 roster::Roster,
             },
             own_runs::{Effort, OwnRuns},
@@ -78,7 +78,7 @@ impl Hiring<'_> {
         let seats = if is_middle && self.course == Some(Course::Onward) {
             self.wanted_with_checkers(context)
         } else {
-            self.seats_left()
+            self.assignments_left()
         };
         let most = plan.leases_max().min(context.config.leases_per_job_max);
         seats.min(most.saturating_sub(self.roster.drawn()))
@@ -93,15 +93,19 @@ impl Hiring<'_> {
             (left as usize).saturating_sub(self.audits.held().len() + self.own_runs.running());
         let plan = self.audits.plan();
         let many = Census::apart(limits::BIDS_WANTED);
-        let rate = plan.rate(context.reputation.windows(), self.audits.level(left), many);
+        let rate = plan.rate(
+            context.reputation.batch_counts(),
+            self.audits.level(left),
+            many,
+        );
         let checks = libm::ceil(rate.by_workers() * undelivered as f64) as usize;
         let checkers = checks.saturating_sub(self.roster.drawn());
         unseated.max(checkers) + self.tally.auditors().open().len()
     }
 
-    fn seats_left(&self) -> usize {
+    fn assignments_left(&self) -> usize {
         match self.course {
-            Some(Course::Onward) => self.tally.seats_left(self.tasks.untouched()),
+            Some(Course::Onward) => self.tally.assignments_left(self.tasks.untouched()),
             Some(Course::Paused | Course::Ending(_)) => self.tally.auditors().open().len(),
             None => 0,
         }
@@ -134,7 +138,7 @@ impl Hiring<'_> {
         }
         self.audits
             .plan_mut()
-            .share_out(context.reputation.windows());
+            .share_out(context.reputation.batch_counts());
         if self.state.market.is_open() || self.wanted(context) == 0 {
             return false;
         }
@@ -151,7 +155,7 @@ impl Hiring<'_> {
             });
         let may_ask = self.state.admits_strangers(context)
             && self.state.inquiries.awaited_until(now).is_none()
-            && !self.state.holders.are_awaited(now);
+            && !self.state.sources.are_awaited(now);
         if !may_ask || self.own_runs.suffice(now, self.tasks.left(), efforts) {
             self.state.market.wait(context);
             return false;
@@ -194,19 +198,19 @@ impl Hiring<'_> {
     /// Seeks holders among all neighbours, and asks for their prices if the job needs no draw.
     /// Returns whether its first offer waits for answers.
     fn delays_offer(&mut self, context: &mut Context, seats: usize) -> bool {
-        if !self.state.holders.may_exist() || !self.state.market.history().is_empty() {
+        if !self.state.sources.may_exist() || !self.state.market.history().is_empty() {
             return false;
         }
-        let may_invite = self.audits.plan().needs_no_draw() && !self.state.holders.were_invited();
+        let may_invite = self.audits.plan().needs_no_draw() && !self.state.sources.were_invited();
         let candidates = self.eligible(context);
         // The winners of an auction have use for every source.
         let enough = if may_invite { seats } else { usize::MAX };
         self.state
-            .holders
+            .sources
             .seek(context, self.spec, &candidates, enough);
         if self
             .state
-            .holders
+            .sources
             .wait(context, Timer::OfferAgain(self.job))
         {
             return true;
@@ -219,7 +223,7 @@ impl Hiring<'_> {
         Invitations {
             job: self.job,
             spec: self.spec,
-            holders: &mut self.state.holders,
+            sources: &mut self.state.sources,
             inquiries: &mut self.state.inquiries,
             market: &mut self.state.market,
         }
@@ -360,7 +364,7 @@ impl Hiring<'_> {
 
     /// The driver has read the list of the job's files.
     pub fn on_large_file(&mut self, file: Option<BlobId>) {
-        self.state.holders.on_large_file(file);
+        self.state.sources.on_large_file(file);
     }
 
     /// A neighbour says whether it has the largest file. Returns whether hiring can go on.
@@ -371,7 +375,7 @@ impl Hiring<'_> {
         is_member: bool,
         reply: FileReply,
     ) -> bool {
-        self.state.holders.on_reply(now, from, is_member, reply)
+        self.state.sources.on_reply(now, from, is_member, reply)
     }
 
     /// Takes a sealed bid. Returns whether the auction has all answers now.
@@ -410,7 +414,7 @@ impl Hiring<'_> {
         } else if self.own_runs.could_do_all() || self.roster.believed() > 0 {
             0
         } else {
-            self.tally.seats().saturating_sub(able)
+            self.tally.replicas().saturating_sub(able)
         };
         Staff {
             has_strangers: self.roster.drawn() > 0,
@@ -479,7 +483,7 @@ impl Hiring<'_> {
         }
         if !strangers.is_empty() {
             // Only now are they counted among the bidders that were hired.
-            let seen = context.reputation.windows();
+            let seen = context.reputation.batch_counts();
             self.audits.plan_mut().regroup(seen, self.roster.census());
         }
         granted
@@ -489,7 +493,7 @@ impl Hiring<'_> {
     fn relation_to(&self, context: &Context, worker: &PeerId) -> Relation {
         if context.consent.trusts(worker)
             && !self.state.trust.checks
-            && !self.audits.has_window(worker)
+            && !self.audits.has_batch(worker)
         {
             Relation::Trusted
         } else {
@@ -502,7 +506,7 @@ impl Hiring<'_> {
         let leases = strangers.len();
         let prefixes = strangers.iter().map(|it| it.prefix);
         let census = Census::of(self.roster.prefixes().chain(prefixes));
-        let seen = context.reputation.windows();
+        let seen = context.reputation.batch_counts();
         self.audits.plan_mut().regroup(seen, census);
         self.audits.plan_mut().choose(leases);
         // A device that spends its time on tasks does not confirm those of others.
@@ -523,13 +527,13 @@ impl Hiring<'_> {
             heartbeat: HEARTBEAT,
             commits_first: is_checked && self.audits.plan().rule().commits_first,
             payment: budget::terms(),
-            holders: self.state.holders.named_to(winner.worker, false),
+            holders: self.state.sources.named_to(winner.worker, false),
         };
         let lease = self
             .state
             .market
             .grant(context, self.spec, offer, winner, terms);
-        let holder = Holder {
+        let holder = Lessee {
             worker: winner.worker,
             relation,
             speed: winner.device.speed,
@@ -626,7 +630,7 @@ impl Hiring<'_> {
 
     fn is_banned(&self, context: &Context, peer: &PeerId) -> bool {
         let prefix = self.state.market.prefix_of(context, peer);
-        self.roster.is_banned(peer, prefix, self.tally.seats())
+        self.roster.is_banned(peer, prefix, self.tally.replicas())
             && !context.mesh.members().contains_key(peer)
             && !context.consent.trusts(peer)
     }

@@ -20,7 +20,7 @@ const ASKED_MAX: usize = 64;
 
 /// Who was asked for the file of one job, and what each has said.
 #[derive(Debug)]
-pub struct Holders {
+pub struct Sources {
     job: JobId,
     file: File,
     answers: BTreeMap<PeerId, Answer>,
@@ -48,7 +48,7 @@ enum Answer {
     HoldsInFleet,
 }
 
-impl Holders {
+impl Sources {
     pub fn new(job: JobId, spec: &JobSpec) -> Self {
         Self {
             job,

@@ -1,7 +1,7 @@
 //! What a job may cost. specs/protocol/settlement.md §4.
 
 use core::time::Duration;
-use pocketmesh_ledger::slices::Terms;
+use pocketmesh_ledger::payment_batches::Terms;
 use pocketmesh_types::{
     Credits, Fuel, Instant, JobSpec, PerGib, Price, Work, credits::Tariff, limits,
 };

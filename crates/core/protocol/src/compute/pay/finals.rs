@@ -14,7 +14,7 @@ use crate::{
         status::{Counts, Phase},
         verification::{
             audit::{
-                batches::{Window, WindowId},
+                batches::{AuditBatch, BatchId},
                 pending::{Audits, Delivery, Held},
                 sampling::crew,
             },
@@ -22,15 +22,15 @@ use crate::{
             reliance::Reliance,
             second_runs::{SecondRun, SecondRuns},
             tally::Tally,
-            task_state::{Ballot, Stage},
-            trust_samples::{Sample, SpotChecks},
+            task_state::{Stage, TaskState},
+            trust_samples::{Sample, TrustSamples},
         },
     },
     context::Context,
     input::Item,
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use pocketmesh_ledger::slices::Row;
+use pocketmesh_ledger::payment_batches::Row;
 use pocketmesh_types::{
     BlobId, Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output,
     PeerId, Policy, Price, RangeSet, TaskIndex, limits,
@@ -56,7 +56,7 @@ pub struct Finals<'a> {
     pub(crate) audits: &'a mut Audits,
     pub(crate) checkpoints: &'a mut Checkpoints,
     pub(crate) reliance: &'a mut Reliance,
-    pub(crate) spot_checks: &'a mut SpotChecks,
+    pub(crate) trust_samples: &'a mut TrustSamples,
     pub(crate) counts: &'a mut Counts,
     pub(crate) outputs: &'a mut Outputs,
     pub(crate) parts: &'a mut Parts,
@@ -82,7 +82,7 @@ impl Finals<'_> {
         }
         let files_max = self.spec.files_bytes_max();
         for (item, output) in missing {
-            let holders = || ballot.holders(outcome, &item, output.len);
+            let holders = || ballot.output_sources(outcome, &item, output.len);
             let Some(from) = self.outputs.want(task, item, holders) else {
                 continue;
             };
@@ -113,7 +113,7 @@ impl Finals<'_> {
         }
         let on_trust = on_trust(self.roster, ballot, task, outcome);
         if let Some(sample) = on_trust.filter(|_| !self.spec.is_native()) {
-            self.spot_checks.consider(context, sample);
+            self.trust_samples.consider(context, sample);
         }
         let inline = |output: &Output| ballot.inline(&output.id).cloned();
         let workers = ballot.agreeing(outcome).into_iter();
@@ -150,7 +150,7 @@ impl Finals<'_> {
     fn end_attempt(&mut self, context: &mut Context, result: FinalTask, outcome: &Outcome) {
         let task = result.task;
         let device = result.workers.first().copied().unwrap_or(context.config.me);
-        let seat = self.tally.open(task).seats().values().next();
+        let seat = self.tally.open(task).assignments().values().next();
         context.emit(Effect::KeepAttempt(Box::new(Attempt {
             job: self.job,
             device,
@@ -279,7 +279,7 @@ impl Finals<'_> {
 
     /// These results of a worker are no longer final, now or before the restart.
     pub fn reopen(&mut self, worker: &PeerId, tasks: &RangeSet) {
-        self.spot_checks.on_reopened(worker, tasks.len().into());
+        self.trust_samples.on_reopened(worker, tasks.len().into());
         self.audits.on_reopened(tasks.len());
         self.tasks.reopen(tasks);
         self.counts.reopened += u64::from(tasks.len());
@@ -311,19 +311,19 @@ impl Finals<'_> {
     }
 
     /// The record of a final window is on disk. Pays its worker, and the workers that audited it.
-    pub fn on_window_stored(&mut self, context: &mut Context, id: WindowId, window: &Window) {
+    pub fn on_batch_stored(&mut self, context: &mut Context, id: BatchId, window: &AuditBatch) {
         let owner = window.owner();
         context.settlement.on_final(self.job, owner, id.0);
         let mut accepted: BTreeMap<LeaseId, Vec<Row>> = BTreeMap::new();
         let results = self.make_final(window);
         for (task, held) in &results {
-            for lease in held.seats() {
+            for lease in held.assignments() {
                 accepted.entry(lease).or_default().push(held.row(*task));
             }
         }
         let crew = crew(context, self.roster, self.tasks);
         let weight = self.audits.weight(id, window, &crew);
-        context.reputation.window_ended(owner, false, weight);
+        context.reputation.batch_ended(owner, false, weight);
         self.accept(context, accepted, false);
         let audited: Vec<TaskIndex> = results
             .iter()
@@ -337,7 +337,7 @@ impl Finals<'_> {
         }
     }
 
-    fn make_final(&mut self, window: &Window) -> Vec<(TaskIndex, Held)> {
+    fn make_final(&mut self, window: &AuditBatch) -> Vec<(TaskIndex, Held)> {
         self.counts.windows += 1;
         let mut results = Vec::new();
         for task in window.results().iter() {
@@ -364,7 +364,7 @@ impl Finals<'_> {
     fn count_decided(&mut self, task: &FinalTask) {
         self.counts.unclaimed += u64::from(task.workers.is_empty());
         if let Some(worker) = task.trusted {
-            self.spot_checks.count(worker);
+            self.trust_samples.count(worker);
         }
         if self.tasks.is_final(task.task) {
             self.reliance.remove(task.task);
@@ -560,7 +560,7 @@ impl Finals<'_> {
         mean_fuel: Option<Fuel>,
         unchecked: Vec<(PeerId, u64)>,
     ) {
-        self.spot_checks.restore(unchecked);
+        self.trust_samples.restore(unchecked);
         self.tasks.compact(finals, mean_fuel);
     }
 
@@ -568,7 +568,7 @@ impl Finals<'_> {
     pub fn restore_delivered(
         &mut self,
         context: &mut Context,
-        window: WindowId,
+        window: BatchId,
         worker: PeerId,
         claim: ClaimId,
         task: &FinalTask,
@@ -600,7 +600,7 @@ impl Finals<'_> {
     fn restore_owed(
         &self,
         context: &mut Context,
-        window: Option<(WindowId, PeerId)>,
+        window: Option<(BatchId, PeerId)>,
         task: &FinalTask,
     ) {
         let Some(outcome) = &task.outcome else {
@@ -632,7 +632,7 @@ impl Finals<'_> {
     }
 
     /// A window was final.
-    pub fn restore_window(&mut self, context: &mut Context, id: WindowId) {
+    pub fn restore_batch(&mut self, context: &mut Context, id: BatchId) {
         let Some(window) = self.audits.remove(id) else {
             return;
         };
@@ -641,7 +641,7 @@ impl Finals<'_> {
         let weight = self.audits.weight(id, &window, &crew);
         let results = self.make_final(&window).len();
         context.settlement.on_final(self.job, owner, id.0);
-        context.reputation.window_ended(owner, false, weight);
+        context.reputation.batch_ended(owner, false, weight);
         context.reputation.accepted(owner, results as u64, false);
     }
 }
@@ -650,14 +650,14 @@ impl Finals<'_> {
 /// its fleet has computed it too, or if it will be audited.
 fn on_trust(
     roster: &Roster,
-    ballot: &Ballot,
+    ballot: &TaskState,
     task: TaskIndex,
     outcome: &Outcome,
 ) -> Option<Sample> {
     let agreeing = ballot.agreeing(outcome).into_iter();
     let related = agreeing.filter_map(|(lease, _)| Some((roster.get(&lease)?.relation(), lease)));
     let (closest, lease) = related.min().filter(|_| ballot.own().is_none())?;
-    let seat = ballot.seats().get(&lease)?;
+    let seat = ballot.assignments().get(&lease)?;
     match (closest, &seat.stage) {
         (Relation::Lender | Relation::Trusted, &Stage::Claimed(claim, outcome)) => Some(Sample {
             task,

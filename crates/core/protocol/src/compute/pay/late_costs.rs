@@ -13,7 +13,7 @@ use crate::{
     },
     settlement,
 };
-use pocketmesh_ledger::slices::Row;
+use pocketmesh_ledger::payment_batches::Row;
 use pocketmesh_types::{Credits, JobSpec, LeaseId, Outcome, Price, TaskIndex};
 
 /// The part of a job that prices the results which may still come.
@@ -43,10 +43,10 @@ impl Late<'_> {
         granted: &GrantedLease,
     ) -> Option<u128> {
         let price = granted.price()?;
-        let seats = granted.seats().iter().filter_map(|&task| {
+        let seats = granted.assignments().iter().filter_map(|&task| {
             let ballot = self.tally.get(task)?;
             let outcome = ballot.decided().filter(|_| !ballot.is_disputed());
-            (!ballot.seats().get(lease)?.paid).then(|| self.most_for(price, task, outcome))
+            (!ballot.assignments().get(lease)?.paid).then(|| self.most_for(price, task, outcome))
         });
         let work = seats.reduce(u128::saturating_add)?;
         // The fee of a lease is due with its first result.

@@ -1,7 +1,7 @@
 //! The outputs of decided tasks: a result counts only when they are here.
 //! specs/protocol/verification.md §3.
 
-use super::task_state::Ballot;
+use super::task_state::TaskState;
 use crate::input::Item;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -41,7 +41,7 @@ impl Outputs {
     pub fn missing(
         &self,
         task: TaskIndex,
-        ballot: &Ballot,
+        ballot: &TaskState,
         outcome: &Outcome,
     ) -> Vec<(Item, Output)> {
         let fetched = self.fetched.get(&task);

@@ -15,9 +15,9 @@ use crate::{
         AnswerRisk,
         jobs::pairs::Paired,
         lifecycle::estimate::Checks,
-        status::{Sample, Summary, WindowSize},
+        status::{BatchSize, Sample, Summary},
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use core::time::Duration;
 use pocketmesh_types::{Auditors, Policy, Regime, Target, TaskIndex, limits};
@@ -157,7 +157,7 @@ impl AuditPlan {
 
     /// Plans for the groups that the job has now. A middle job stays one, because its tolerance
     /// counts on all remaining tasks.
-    pub fn regroup(&mut self, seen: Windows, census: Census) {
+    pub fn regroup(&mut self, seen: BatchCounts, census: Census) {
         if census.workers + census.debtors == 0 || census == self.census {
             return;
         }
@@ -256,7 +256,7 @@ impl AuditPlan {
 
     /// Chooses another regime for a job that looked small, because this device does not run all of
     /// its tasks to confirm them.
-    pub fn leave_small(&mut self, seen: Windows, workers: usize) {
+    pub fn leave_small(&mut self, seen: BatchCounts, workers: usize) {
         if self.regime == Regime::Small && self.target().is_some() {
             self.outgrow(seen, workers);
         }
@@ -293,7 +293,7 @@ impl AuditPlan {
 
     /// The job is too large to be run here. Workers cross-check it, unless windows or pools cost
     /// less, or too few of the workers are independent.
-    pub fn outgrow(&mut self, seen: Windows, workers: usize) {
+    pub fn outgrow(&mut self, seen: BatchCounts, workers: usize) {
         let target = self.target().unwrap_or_default();
         if self.answer_risk.is_some() && !self.has_check {
             self.regime = Regime::Middle;
@@ -323,7 +323,13 @@ impl AuditPlan {
     }
 
     /// Whether a pool or the workers audit at most one result in `one_in`.
-    fn are_audits_cheap(&self, seen: Windows, workers: usize, target: Target, one_in: u32) -> bool {
+    fn are_audits_cheap(
+        &self,
+        seen: BatchCounts,
+        workers: usize,
+        target: Target,
+        one_in: u32,
+    ) -> bool {
         let aim = aim(seen, target);
         if self.suits_pools() {
             return pools::audits(self.tasks, aim.error) <= self.tasks / one_in;
@@ -338,7 +344,7 @@ impl AuditPlan {
     /// How many wrong results its cross-checks may let pass.
     pub fn tolerance(&self) -> Tolerance {
         Tolerance {
-            error: aim(Windows::default(), self.target().unwrap_or_default()).error,
+            error: aim(BatchCounts::default(), self.target().unwrap_or_default()).error,
             most: self.answer_risk.map(AnswerRisk::of_tasks),
         }
     }
@@ -350,14 +356,14 @@ impl AuditPlan {
     }
 
     /// The cross-checks to expect for each result, if these workers can be drawn for them.
-    pub fn rate(&self, seen: Windows, level: Level, checkers: Census) -> Rate {
+    pub fn rate(&self, seen: BatchCounts, level: Level, checkers: Census) -> Rate {
         let saboteurs = aim(seen, self.target().unwrap_or_default()).saboteurs;
         let odds = self.allowed(checkers.odds(saboteurs));
         self.tolerance().rate(level, odds)
     }
 
     /// The further runs that each result of a worker needs, on average.
-    pub fn checks(&self, seen: Windows, level: Level) -> Checks {
+    pub fn checks(&self, seen: BatchCounts, level: Level) -> Checks {
         let (by_workers, here) = match (self.target(), self.regime) {
             (None, _) | (_, Regime::Unknown) => (f64::from(self.rule().seats) - 1.0, 0.0),
             // Most of its audits take far less than a run.
@@ -373,7 +379,7 @@ impl AuditPlan {
             }
             (Some(target), Regime::Big) => {
                 let workers = self.census.workers;
-                let results = self.window(workers as u32).usual;
+                let results = self.batch_size(workers as u32).usual;
                 let sample = self.sample(seen, workers, results, target);
                 let share = f64::from(sample.count) / f64::from(results);
                 if sample.is_own {
@@ -388,7 +394,7 @@ impl AuditPlan {
 
     /// Finds the largest number of workers with which the audits of windows stay cheap, after the
     /// windows that were `seen` so far.
-    pub fn share_out(&mut self, seen: Windows) {
+    pub fn share_out(&mut self, seen: BatchCounts) {
         let Some(target) = self.target() else {
             return;
         };
@@ -426,10 +432,10 @@ impl AuditPlan {
     }
 
     /// The number of results in a window if this many workers share the job.
-    pub fn window(&self, workers: u32) -> WindowSize {
+    pub fn batch_size(&self, workers: u32) -> BatchSize {
         let most = (HELD_MAX / workers.max(1)).clamp(1, limits::WINDOW_RESULTS_MAX);
         let usual = (self.tasks / workers.max(1)).clamp(1, most);
-        WindowSize { usual, most }
+        BatchSize { usual, most }
     }
 
     /// The number of results with which a window is full. `untouched` is the number of tasks that
@@ -437,9 +443,9 @@ impl AuditPlan {
     ///
     /// Audits cost less for each result in a larger window, so it closes as late as possible. But
     /// what is left for the next one must be worth its audits.
-    pub fn full_window(&self, workers: usize, untouched: u32) -> u32 {
+    pub fn full_batch(&self, workers: usize, untouched: u32) -> u32 {
         let workers = u32::try_from(workers.max(1)).unwrap_or(u32::MAX);
-        let WindowSize { usual, most } = self.window(workers);
+        let BatchSize { usual, most } = self.batch_size(workers);
         // A fast worker takes most of what is left. Its window must not grow so large that a void
         // delays the job.
         if untouched / workers < usual / 2 {
@@ -450,7 +456,13 @@ impl AuditPlan {
     }
 
     /// How many of these results are audited, if the workers are equally fast.
-    pub fn sample(&self, seen: Windows, workers: usize, results: u32, target: Target) -> Sample {
+    pub fn sample(
+        &self,
+        seen: BatchCounts,
+        workers: usize,
+        results: u32,
+        target: Target,
+    ) -> Sample {
         if self.is_pooled() {
             let workers = u32::try_from(workers.max(1)).unwrap_or(u32::MAX);
             let all = pools::audits(results.saturating_mul(workers), aim(seen, target).error);
@@ -469,7 +481,7 @@ impl AuditPlan {
     /// How many of these results are audited, if one worker alone has delivered them.
     pub fn sample_at(
         &self,
-        seen: Windows,
+        seen: BatchCounts,
         workers: usize,
         results: u32,
         target: Target,
@@ -509,7 +521,7 @@ impl AuditPlan {
 
     /// The target with the share of saboteurs among the auditors of a window, and the share of all
     /// results that saboteurs deliver if they are as fast as its owner.
-    fn threat(&self, seen: Windows, target: Target, owner: Owner) -> (sizing::Target, Ppm) {
+    fn threat(&self, seen: BatchCounts, target: Target, owner: Owner) -> (sizing::Target, Ppm) {
         let aim = aim(seen, target);
         let leases = self.census.among_workers(aim.saboteurs);
         let among_auditors = sizing::Target {
@@ -529,7 +541,7 @@ impl AuditPlan {
     /// small part of what the whole job may have.
     pub fn may_be_short(
         &mut self,
-        seen: Windows,
+        seen: BatchCounts,
         workers: usize,
         results: u32,
         target: Target,
@@ -560,7 +572,7 @@ fn is_by_others(workers: usize, target: Target) -> bool {
 }
 
 /// The target, for the share of saboteurs that was assumed, or for a larger one that was seen.
-pub fn aim(seen: Windows, target: Target) -> sizing::Target {
+pub fn aim(seen: BatchCounts, target: Target) -> sizing::Target {
     let saboteurs = sizing::observed(Ppm(target.saboteurs_ppm), seen.voided(), seen.ended());
     let error = Ppb((target.error_ppb - target.error_ppb / SHORT_PART).max(1));
     sizing::Target { error, saboteurs }
@@ -590,9 +602,9 @@ mod tests {
     #[test]
     fn the_last_window_of_a_worker_takes_what_is_left() {
         let plan = plan(10_000);
-        assert_eq!(plan.full_window(10, 10_000), 1_000);
+        assert_eq!(plan.full_batch(10, 10_000), 1_000);
         assert_eq!(
-            plan.full_window(10, 4_000),
+            plan.full_batch(10, 4_000),
             2_000,
             "400 each would be costly"
         );

@@ -1,6 +1,6 @@
 //! Decides the outcome of a task from what workers claim. specs/protocol/verification.md.
 //!
-//! A [`Ballot`] records what is known about one task: the workers' seats, their commitments and
+//! A [`TaskState`] records what is known about one task: the workers' seats, their commitments and
 //! claims, and the outcome of our own run. A [`Rule`] looks at a ballot and returns the next
 //! [`Step`].
 //!
@@ -8,7 +8,7 @@
 
 use super::{
     audit::program_rules::{self, Method},
-    task_state::{Audit, Ballot, Stage},
+    task_state::{Audit, Stage, TaskState},
 };
 use alloc::vec::Vec;
 use pocketmesh_types::{LeaseId, Outcome, Policy, Regime};
@@ -18,7 +18,7 @@ use pocketmesh_types::{LeaseId, Outcome, Policy, Regime};
 pub enum Step {
     Wait,
     /// Assign the task to another worker.
-    AddSeat,
+    Assign,
     /// Ask the workers of these leases to reveal what they have committed to.
     Reveal(Vec<LeaseId>),
     /// Claims differ, or our own run must confirm them. Run the task here.
@@ -83,14 +83,14 @@ impl Rule {
     ///    run the task here.
     /// 10. Enough claims agree: decide, or first confirm them by our own run if the rule says so.
     /// 11. There are too few claims: add a seat if one is missing, else wait.
-    pub fn step(&self, ballot: &Ballot) -> Step {
+    pub fn step(&self, ballot: &TaskState) -> Step {
         match ballot.audit() {
             Some(audit) => step_of_audit(ballot, &audit),
-            None => self.step_of_seats(ballot),
+            None => self.step_of_assignments(ballot),
         }
     }
 
-    fn step_of_seats(&self, ballot: &Ballot) -> Step {
+    fn step_of_assignments(&self, ballot: &TaskState) -> Step {
         let wanted = usize::from(self.seats);
         let committed: Vec<LeaseId> = ballot.in_stage(|stage| matches!(stage, Stage::Committed(_)));
         let asked = ballot.count(|stage| matches!(stage, Stage::Asked(..)));
@@ -125,12 +125,12 @@ impl Rule {
             (true, None) if trusted.is_some() => Step::Decide(claims[0]),
             (true, None) if ballot.has_believed() && claims.len() < wanted => Step::Wait,
             // The remaining workers may all have copied one claim.
-            (true, None) if ballot.lacks_timely_seats(wanted) => Step::RunHere,
+            (true, None) if ballot.lacks_timely_assignments(wanted) => Step::RunHere,
             // Enough claims agree.
             (true, None) if claims.len() >= wanted && self.confirms => Step::RunHere,
             (true, None) if claims.len() >= wanted => Step::Decide(claims[0]),
             // More claims are needed.
-            (true, None) if ballot.seats().len() < wanted => Step::AddSeat,
+            (true, None) if ballot.assignments().len() < wanted => Step::Assign,
             (true, None) => Step::Wait,
         }
     }
@@ -138,7 +138,7 @@ impl Rule {
 
 /// The next step for an audit. Other workers execute the task again, or we do. If the outcomes
 /// differ, our own run decides.
-fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
+fn step_of_audit(ballot: &TaskState, audit: &Audit) -> Step {
     let committed: Vec<LeaseId> = ballot.in_stage(|stage| matches!(stage, Stage::Committed(_)));
     let mut claims = ballot.claims().map(|(_, _, outcome)| outcome);
     match ballot.own() {
@@ -153,7 +153,7 @@ fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
         None if audit.own => Step::RunHere,
         None if ballot.has_heard_auditors() => Step::Agree,
         None if ballot.is_ours() => Step::RunHere,
-        None if ballot.auditors_missing() > 0 => Step::AddSeat,
+        None if ballot.auditors_missing() > 0 => Step::Assign,
         None => Step::Wait,
     }
 }

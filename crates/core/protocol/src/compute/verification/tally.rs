@@ -5,9 +5,9 @@ use super::{
     audit::auditors::Auditors,
     cross_checks::tolerance::Checkers,
     rule::{Rule, Step},
-    task_state::{Audit, Ballot, Seat, Stage},
+    task_state::{Assignment, Audit, Stage, TaskState},
 };
-use crate::compute::dispatch::leases::lease::Holder;
+use crate::compute::dispatch::leases::lease::Lessee;
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ const DRAWS_MAX: usize = 256;
 
 /// The ballots of a job's tasks, and which of them want another seat.
 ///
-/// A task has a [`Ballot`] from its first seat until it is final and all its workers were paid.
+/// A task has a [`TaskState`] from its first seat until it is final and all its workers were paid.
 /// The [`Rule`] decides what a ballot needs next. After a change, [`rate`](Self::rate) notes
 /// whether that is another seat. A seat for an audit is kept apart, because its worker is
 /// [drawn](Auditors).
@@ -33,7 +33,7 @@ const DRAWS_MAX: usize = 256;
 pub struct Tally {
     rule: Rule,
     /// Boxed, because a tree moves its values, and a ballot has most of a KiB.
-    ballots: BTreeMap<TaskIndex, Box<Ballot>>,
+    ballots: BTreeMap<TaskIndex, Box<TaskState>>,
     /// Tasks that want another seat, without audits.
     wanting: BTreeSet<TaskIndex>,
     auditors: Auditors,
@@ -61,12 +61,12 @@ impl Tally {
     }
 
     /// The number of seats that each task needs.
-    pub fn seats(&self) -> usize {
+    pub fn replicas(&self) -> usize {
         usize::from(self.rule.seats)
     }
 
     /// All ballots.
-    pub fn ballots(&self) -> &BTreeMap<TaskIndex, Box<Ballot>> {
+    pub fn task_states(&self) -> &BTreeMap<TaskIndex, Box<TaskState>> {
         &self.ballots
     }
 
@@ -77,8 +77,9 @@ impl Tally {
 
     /// Those of them whose workers so far have all finished.
     pub fn half_done(&self) -> Vec<TaskIndex> {
-        let is_done =
-            |ballot: &Ballot| !ballot.seats().is_empty() && ballot.running_since().is_none();
+        let is_done = |ballot: &TaskState| {
+            !ballot.assignments().is_empty() && ballot.running_since().is_none()
+        };
         let wanting = self.wanting.iter().copied();
         wanting
             .filter(|&task| self.get(task).is_some_and(is_done))
@@ -102,8 +103,8 @@ impl Tally {
 
     /// The number of seats that workers can still get. No worker has got any of the `untouched`
     /// tasks yet.
-    pub fn seats_left(&self, untouched: TaskIndex) -> usize {
-        (untouched as usize).saturating_mul(self.seats()) + self.wanted()
+    pub fn assignments_left(&self, untouched: TaskIndex) -> usize {
+        (untouched as usize).saturating_mul(self.replicas()) + self.wanted()
     }
 
     /// Whether a task has a ballot.
@@ -112,28 +113,28 @@ impl Tally {
     }
 
     /// The ballot of a task.
-    pub fn get(&self, task: TaskIndex) -> Option<&Ballot> {
+    pub fn get(&self, task: TaskIndex) -> Option<&TaskState> {
         self.ballots.get(&task).map(Box::as_ref)
     }
 
     /// The ballot of a task.
-    pub fn get_mut(&mut self, task: TaskIndex) -> Option<&mut Ballot> {
+    pub fn get_mut(&mut self, task: TaskIndex) -> Option<&mut TaskState> {
         self.ballots.get_mut(&task).map(Box::as_mut)
     }
 
     /// The ballot of a task, a new one if there is none.
-    pub fn open(&mut self, task: TaskIndex) -> &mut Ballot {
+    pub fn open(&mut self, task: TaskIndex) -> &mut TaskState {
         self.ballots.entry(task).or_default()
     }
 
     /// One worker's seat in a task.
-    pub fn seat(&self, task: TaskIndex, lease: &LeaseId) -> Option<&Seat> {
-        self.ballots.get(&task)?.seats().get(lease)
+    pub fn assignment(&self, task: TaskIndex, lease: &LeaseId) -> Option<&Assignment> {
+        self.ballots.get(&task)?.assignments().get(lease)
     }
 
     /// Gives the holder of a lease a seat in a task.
-    pub fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId, holder: &Holder) {
-        let seat = Seat {
+    pub fn assign(&mut self, now: Instant, task: TaskIndex, lease: LeaseId, holder: &Lessee) {
+        let seat = Assignment {
             worker: holder.worker,
             is_believed: holder.relation.is_believed(),
             assigned: now,
@@ -142,7 +143,7 @@ impl Tally {
             digest_only: false,
             late: false,
         };
-        self.open(task).sit(lease, seat);
+        self.open(task).assign(lease, seat);
         self.auditors.unassign(task, &lease);
         self.rate(task);
     }
@@ -154,14 +155,14 @@ impl Tally {
     }
 
     /// Removes a worker's seat in a task.
-    pub fn leave(&mut self, task: TaskIndex, lease: &LeaseId) -> Option<Seat> {
+    pub fn leave(&mut self, task: TaskIndex, lease: &LeaseId) -> Option<Assignment> {
         self.ballots.get_mut(&task)?.leave(lease)
     }
 
     /// Notes whether a task wants another seat.
     pub fn rate(&mut self, task: TaskIndex) {
         let ballot = self.ballots.get(&task);
-        let wants = ballot.filter(|ballot| self.rule.step(ballot) == Step::AddSeat);
+        let wants = ballot.filter(|ballot| self.rule.step(ballot) == Step::Assign);
         let audit = wants.and_then(|ballot| ballot.audit());
         if wants.is_some() && audit.is_none() {
             self.wanting.insert(task);
@@ -190,7 +191,7 @@ impl Tally {
         if step != Step::RunHere || !is_busy || ballot.is_checking() || ballot.is_disputed() {
             return Some(step);
         }
-        ballot.count_late_seats();
+        ballot.count_late_assignments();
         Some(self.rule.step(ballot))
     }
 
@@ -218,7 +219,7 @@ impl Tally {
 
     /// A task that this device had taken has no outcome here. Returns whether it was one.
     pub fn release_here(&mut self, task: TaskIndex) -> bool {
-        self.get_mut(task).is_some_and(Ballot::release_here)
+        self.get_mut(task).is_some_and(TaskState::release_here)
     }
 
     /// Whether this device may take a task that workers have: it is not going to run the task
@@ -231,13 +232,13 @@ impl Tally {
     /// Whether a task waits for a worker's result or check, and this device may run it instead.
     pub fn awaits_workers(&self, task: TaskIndex) -> bool {
         self.may_take_here(task)
-            && (self.get(task).is_some_and(Ballot::awaits_result)
+            && (self.get(task).is_some_and(TaskState::awaits_result)
                 || self.open_cross_check(task).is_some())
     }
 
     /// Marks a task to be run here. Returns whether it was not marked before.
     pub fn check(&mut self, task: TaskIndex) -> bool {
-        self.get_mut(task).is_some_and(Ballot::queue_own_run)
+        self.get_mut(task).is_some_and(TaskState::queue_own_run)
     }
 
     /// Whether a task that was to be run here still has to be. Other claims may have resolved its
@@ -277,7 +278,7 @@ impl Tally {
     pub fn orphaned(&self) -> Vec<TaskIndex> {
         let mut tasks = self.auditors.open();
         tasks.retain(|&task| {
-            let audit = self.get(task).and_then(Ballot::audit);
+            let audit = self.get(task).and_then(TaskState::audit);
             audit.is_some_and(|audit| !audit.is_delegated)
         });
         tasks
@@ -291,18 +292,25 @@ impl Tally {
     }
 
     /// The first task from `from` on, in a circle, that wants a seat and may have it.
-    pub fn pick(&self, from: TaskIndex, may_seat: impl Fn(TaskIndex) -> bool) -> Option<TaskIndex> {
+    pub fn pick(
+        &self,
+        from: TaskIndex,
+        may_assign: impl Fn(TaskIndex) -> bool,
+    ) -> Option<TaskIndex> {
         let round = self.wanting.range(from..).chain(self.wanting.range(..from));
-        round.take(DRAWS_MAX).copied().find(|&task| may_seat(task))
+        round
+            .take(DRAWS_MAX)
+            .copied()
+            .find(|&task| may_assign(task))
     }
 
     /// The tasks that have been running for longer than `slow` and have no extra seat yet, oldest
     /// first.
     pub fn overdue(&self, now: Instant, slow: Duration) -> Vec<TaskIndex> {
-        let since = |ballot: &Ballot| {
+        let since = |ballot: &TaskState| {
             let since = ballot.running_since()?;
             let may_hedge = ballot.decided().is_none()
-                && ballot.seats().len() <= self.seats()
+                && ballot.assignments().len() <= self.replicas()
                 && ballot.audit().is_none();
             (may_hedge && now.since(since) > slow).then_some(since)
         };
@@ -319,7 +327,7 @@ impl Tally {
     pub fn is_any_asked(&self) -> bool {
         self.ballots
             .values()
-            .flat_map(|ballot| ballot.seats().values())
+            .flat_map(|ballot| ballot.assignments().values())
             .any(|seat| matches!(seat.stage, Stage::Asked(..)))
     }
 
@@ -336,7 +344,7 @@ impl Tally {
         self.auditors.remove(task);
         self.ballots
             .remove(&task)
-            .map(|ballot| ballot.seats().keys().copied().collect())
+            .map(|ballot| ballot.assignments().keys().copied().collect())
             .unwrap_or_default()
     }
 
@@ -354,8 +362,8 @@ mod tests {
     use crate::compute::dispatch::leases::lease::Relation;
     use pocketmesh_types::{Hash, PeerId, Price};
 
-    fn holder(name: u8) -> Holder {
-        Holder {
+    fn holder(name: u8) -> Lessee {
+        Lessee {
             worker: PeerId([name; 32]),
             relation: Relation::Stranger,
             speed: 0,
@@ -371,10 +379,10 @@ mod tests {
         let mut tally = Tally::new(Rule::replicas(2));
         let [one, other] = [1, 2].map(|name| LeaseId(Hash([name; 32])));
         let now = Instant::default();
-        tally.sit(now, 5, one, &holder(1));
+        tally.assign(now, 5, one, &holder(1));
         assert_eq!(tally.pick(6, |_| true), Some(5), "the draw goes round");
         assert_eq!(tally.pick(6, |_| false), None);
-        tally.sit(now, 5, other, &holder(2));
+        tally.assign(now, 5, other, &holder(2));
         assert!(tally.wanting().is_empty());
         tally.leave(5, &one);
         tally.rate(5);

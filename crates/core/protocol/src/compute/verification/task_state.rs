@@ -2,7 +2,7 @@
 //! specs/protocol/verification.md.
 
 use super::{
-    audit::{batches::WindowId, program_rules::Method, sizing::Ppm},
+    audit::{batches::BatchId, program_rules::Method, sizing::Ppm},
     cross_checks::tolerance::Checkers,
 };
 use crate::input::Item;
@@ -31,9 +31,9 @@ use pocketmesh_wire::message::{Claimed, verdict::commitment};
 ///                                                           differ:  Step::RunHere
 /// ```
 #[derive(Debug, Clone, Default)]
-pub struct Ballot {
+pub struct TaskState {
     /// The workers that have the task, by lease.
-    seats: BTreeMap<LeaseId, Seat>,
+    seats: BTreeMap<LeaseId, Assignment>,
     /// The outcome of our own run, if there was one.
     own: Option<Outcome>,
     /// The outcome of the task, once it is decided.
@@ -55,9 +55,9 @@ pub struct Ballot {
     /// Whether any worker was asked to reveal a claim with which others must agree.
     is_revealed: bool,
     /// Whether late seats count all the same, because we cannot run the task ourselves.
-    counts_late_seats: bool,
+    counts_late_assignments: bool,
     /// Whether an earlier result of the task became void. For display only.
-    was_voided: bool,
+    was_invalidated: bool,
     /// What to compare this execution with, if it is an audit.
     audit: Option<Audit>,
     /// The leases that were drawn for its audit, including those that have left. A worker that had
@@ -69,7 +69,7 @@ pub struct Ballot {
 /// A result that was drawn from its window and is executed once more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Audit {
-    pub window: WindowId,
+    pub window: BatchId,
     /// The worker that delivered the result. Another peer must audit it.
     pub owner: PeerId,
     /// The outcome that this worker claimed.
@@ -93,7 +93,7 @@ pub struct Audit {
 
 /// One worker's place at a task.
 #[derive(Debug, Clone)]
-pub struct Seat {
+pub struct Assignment {
     pub worker: PeerId,
     /// Whether the worker is in our fleet, or trusted. It does not commit, and its claim counts
     /// like a run of our own.
@@ -165,7 +165,7 @@ pub struct ClaimTerms {
 }
 
 /// What happens to the decision, and to an audit.
-impl Ballot {
+impl TaskState {
     /// The rule has decided the task.
     pub fn decide(&mut self, outcome: Outcome) {
         self.decided = Some(outcome);
@@ -177,9 +177,9 @@ impl Ballot {
     }
 
     /// A result of the task no longer counts, so the task is undecided again.
-    pub fn void_decision(&mut self) {
+    pub fn invalidate_decision(&mut self) {
         self.decided = None;
-        self.was_voided = true;
+        self.was_invalidated = true;
     }
 
     /// This outcome goes to the journal. Returns whether it was not on its way already.
@@ -197,7 +197,7 @@ impl Ballot {
     /// The held result has become void, so workers run the task again.
     pub fn reopen(&mut self) {
         self.drop_held();
-        self.void_decision();
+        self.invalidate_decision();
     }
 
     /// The ballot serves this audit from now on.
@@ -253,7 +253,7 @@ impl Ballot {
     }
 
     /// The seats that count for the audit.
-    pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &Seat)> {
+    pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &Assignment)> {
         let any_counts = self.audit.is_some_and(|audit| audit.is_delegated);
         let seats = self.seats.iter();
         seats.filter(move |(lease, _)| any_counts || self.checkers.contains(lease))
@@ -305,8 +305,8 @@ impl Ballot {
     }
 
     /// Whether an earlier result of the task became void.
-    pub fn was_voided(&self) -> bool {
-        self.was_voided
+    pub fn was_invalidated(&self) -> bool {
+        self.was_invalidated
     }
 
     /// What to compare this execution with, if it is an audit.
@@ -321,7 +321,7 @@ impl Ballot {
 }
 
 /// What happens to our own run.
-impl Ballot {
+impl TaskState {
     /// This device takes the task, so that our own run decides it in any case.
     pub fn take_here(&mut self) {
         self.is_ours = true;
@@ -369,8 +369,8 @@ impl Ballot {
     }
 
     /// We cannot run the task ourselves, so seats count that have committed late.
-    pub fn count_late_seats(&mut self) {
-        self.counts_late_seats = true;
+    pub fn count_late_assignments(&mut self) {
+        self.counts_late_assignments = true;
     }
 
     /// The outcome of our own run, if there was one.
@@ -394,14 +394,14 @@ impl Ballot {
 }
 
 /// What workers do and say.
-impl Ballot {
+impl TaskState {
     /// A worker gets the task.
-    pub fn sit(&mut self, lease: LeaseId, seat: Seat) {
+    pub fn assign(&mut self, lease: LeaseId, seat: Assignment) {
         self.seats.insert(lease, seat);
     }
 
     /// A worker loses its seat, with its commitment or claim.
-    pub fn leave(&mut self, lease: &LeaseId) -> Option<Seat> {
+    pub fn leave(&mut self, lease: &LeaseId) -> Option<Assignment> {
         self.seats.remove(lease)
     }
 
@@ -421,7 +421,7 @@ impl Ballot {
     }
 
     /// The workers that have the task, by lease.
-    pub fn seats(&self) -> &BTreeMap<LeaseId, Seat> {
+    pub fn assignments(&self) -> &BTreeMap<LeaseId, Assignment> {
         &self.seats
     }
 
@@ -433,10 +433,10 @@ impl Ballot {
     /// Whether a claim was revealed, and fewer than `wanted` workers are left that count because
     /// they could not have copied it. No later seat can make up for them:
     /// specs/protocol/verification.md §2.
-    pub(super) fn lacks_timely_seats(&self, wanted: usize) -> bool {
-        let is_timely = |seat: &&Seat| seat.stage != Stage::Running && !seat.late;
+    pub(super) fn lacks_timely_assignments(&self, wanted: usize) -> bool {
+        let is_timely = |seat: &&Assignment| seat.stage != Stage::Running && !seat.late;
         self.is_revealed
-            && !self.counts_late_seats
+            && !self.counts_late_assignments
             && self.seats.values().filter(is_timely).count() < wanted
     }
 
@@ -495,7 +495,7 @@ impl Ballot {
             .seats
             .values()
             .filter(|seat| matches!(seat.stage, Stage::Asked(..) | Stage::Claimed(..)));
-        let (digest_only, full): (Vec<&Seat>, Vec<&Seat>) =
+        let (digest_only, full): (Vec<&Assignment>, Vec<&Assignment>) =
             asked.partition(|seat| seat.digest_only);
         let mut digest_only = digest_only.len();
         let mut is_brought = !full.is_empty();
@@ -591,7 +591,7 @@ impl Ballot {
 
     /// Leases whose claim differs from `outcome`, with their claims.
     pub fn dissenters(&self, outcome: &Outcome) -> Vec<(LeaseId, ClaimId, Outcome)> {
-        let dissents = |(&lease, seat): (&LeaseId, &Seat)| match seat.stage {
+        let dissents = |(&lease, seat): (&LeaseId, &Assignment)| match seat.stage {
             Stage::Claimed(claim, said) if said != *outcome => Some((lease, claim, said)),
             _ => None,
         };
@@ -600,7 +600,7 @@ impl Ballot {
 
     /// Leases whose claim is `outcome`, with their workers.
     pub fn agreeing(&self, outcome: &Outcome) -> Vec<(LeaseId, PeerId)> {
-        let agrees = |(&lease, seat): (&LeaseId, &Seat)| match seat.stage {
+        let agrees = |(&lease, seat): (&LeaseId, &Assignment)| match seat.stage {
             Stage::Claimed(_, said) if said == *outcome => Some((lease, seat.worker)),
             _ => None,
         };
@@ -618,7 +618,7 @@ impl Ballot {
 
     /// Peers that can serve this output. Large outputs: every worker that claimed it. Small ones:
     /// only workers that were asked to attach it, because the others have dropped it.
-    pub fn holders(&self, outcome: &Outcome, item: &Item, len: u64) -> Vec<PeerId> {
+    pub fn output_sources(&self, outcome: &Outcome, item: &Item, len: u64) -> Vec<PeerId> {
         let is_small = matches!(item, Item::Blob(_)) && len <= limits::INLINE_BYTES_MAX as u64;
         let is_digest_only =
             |lease: &LeaseId| self.seats.get(lease).is_some_and(|seat| seat.digest_only);
@@ -642,7 +642,7 @@ impl Ballot {
 
     /// The seats that agree with the decision, and are not marked as paid.
     pub fn unpaid(&self) -> Vec<(LeaseId, Outcome)> {
-        let due = |(&lease, seat): (&LeaseId, &Seat)| match seat.stage {
+        let due = |(&lease, seat): (&LeaseId, &Assignment)| match seat.stage {
             Stage::Claimed(_, said) if !seat.paid && Some(said) == self.decided => {
                 Some((lease, said))
             }
@@ -664,7 +664,7 @@ impl Ballot {
 
     /// When the longest-running seat got the task.
     pub fn running_since(&self) -> Option<Instant> {
-        let running = |seat: &&Seat| seat.stage == Stage::Running;
+        let running = |seat: &&Assignment| seat.stage == Stage::Running;
         self.seats
             .values()
             .filter(running)
@@ -674,8 +674,8 @@ impl Ballot {
 
     /// Whether we still wait for a claim or for our own run, or still owe for a result.
     pub fn is_open(&self) -> bool {
-        let unheard = |seat: &Seat| !matches!(seat.stage, Stage::Claimed(..));
-        let unpaid = |seat: &Seat| {
+        let unheard = |seat: &Assignment| !matches!(seat.stage, Stage::Claimed(..));
+        let unpaid = |seat: &Assignment| {
             !seat.paid
                 && matches!(seat.stage, Stage::Claimed(_, said) if Some(said) == self.decided)
         };

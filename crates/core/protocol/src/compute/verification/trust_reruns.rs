@@ -2,8 +2,8 @@
 
 use super::{
     tally::Tally,
-    task_state::{Seat, Stage},
-    trust_samples::{Sample, SpotChecks},
+    task_state::{Assignment, Stage},
+    trust_samples::{Sample, TrustSamples},
 };
 use crate::{
     compute::{
@@ -21,21 +21,21 @@ const TASK_AFTER_END_MAX: Duration = Duration::from_secs(600);
 ///
 /// It only asks for our own runs. The job judges their outcomes like any others.
 #[derive(Debug)]
-pub struct SpotChecking<'a> {
+pub struct TrustReruns<'a> {
     /// `None` if the job has ended.
     pub(crate) course: Option<Course>,
     pub(crate) own_runs: &'a mut OwnRuns,
     pub(crate) roster: &'a Roster,
-    pub(crate) spot_checks: &'a mut SpotChecks,
+    pub(crate) trust_samples: &'a mut TrustSamples,
     pub(crate) tally: &'a mut Tally,
     pub(crate) tasks: &'a Tasks,
 }
 
-impl SpotChecking<'_> {
+impl TrustReruns<'_> {
     /// Begins a check that is due, even if that delays a task.
     pub fn begin_due(&mut self, context: &mut Context) {
         if self.may_check()
-            && self.spot_checks.is_due(self.tasks.to_run())
+            && self.trust_samples.is_due(self.tasks.to_run())
             && self.own_runs.room_without_queue() > 0
         {
             self.begin_one(context);
@@ -52,7 +52,7 @@ impl SpotChecking<'_> {
     }
 
     fn may_check(&self) -> bool {
-        self.course == Some(Course::Onward) || self.spot_checks.outlast_job()
+        self.course == Some(Course::Onward) || self.trust_samples.outlast_job()
     }
 
     /// The end of a job is on disk.
@@ -63,15 +63,15 @@ impl SpotChecking<'_> {
             .filter_map(|(_, granted)| granted.usual());
         let are_short = times.all(|usual| usual <= TASK_AFTER_END_MAX);
         if matches!(end, End::Complete | End::Partial) && are_short {
-            self.spot_checks.go_on(context.now);
+            self.trust_samples.go_on(context.now);
         }
     }
 
     /// Other work of the owner needs the slots. Returns whether checks of an ended job had them.
     pub fn make_way(&mut self) -> bool {
-        let are_in_the_way = self.spot_checks.outlast_job();
+        let are_in_the_way = self.trust_samples.outlast_job();
         if are_in_the_way {
-            self.spot_checks.stop();
+            self.trust_samples.stop();
         }
         are_in_the_way
     }
@@ -83,10 +83,10 @@ impl SpotChecking<'_> {
                 && !self.tally.contains(sample.task)
                 && !self.roster.is_excluded(&sample.worker)
         };
-        let Some(sample) = self.spot_checks.take(context, is_ready) else {
+        let Some(sample) = self.trust_samples.take(context, is_ready) else {
             return false;
         };
-        let seat = Seat {
+        let seat = Assignment {
             worker: sample.worker,
             is_believed: true,
             assigned: context.now,
@@ -96,7 +96,7 @@ impl SpotChecking<'_> {
             late: false,
         };
         let ballot = self.tally.open(sample.task);
-        ballot.sit(sample.lease, seat);
+        ballot.assign(sample.lease, seat);
         ballot.begin_spot_check(sample.outcome);
         self.own_runs.request(sample.task);
         true

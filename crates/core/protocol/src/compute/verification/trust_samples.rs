@@ -25,7 +25,7 @@ pub struct Sample {
 
 /// Spot checks find faulty devices. They delay no result, and so they give no bound.
 #[derive(Debug, Default)]
-pub struct SpotChecks {
+pub struct TrustSamples {
     /// The number of final results that each worker has delivered on trust.
     unchecked: BTreeMap<PeerId, u64>,
     /// The number of its results that could be drawn since the last start.
@@ -37,7 +37,7 @@ pub struct SpotChecks {
     until: Option<Instant>,
 }
 
-impl SpotChecks {
+impl TrustSamples {
     pub fn unchecked(&self) -> &BTreeMap<PeerId, u64> {
         &self.unchecked
     }

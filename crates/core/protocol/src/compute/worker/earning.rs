@@ -8,7 +8,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_ledger::slices::{Row, Terms};
+use pocketmesh_ledger::payment_batches::{Row, Terms};
 use pocketmesh_types::{LeaseId, PeerId, TaskIndex};
 use pocketmesh_wire::{
     Message,

@@ -13,7 +13,7 @@ use super::{
     lease::{WorkerLease, cost::Cost, terms::LeaseTerms},
     leases::Leases,
     programs::Programs,
-    scheduler::{Lost, Sharing},
+    scheduler::{Lost, Scheduler},
     slots::SandboxRun,
     spent,
     stopping::{self, Stopping},
@@ -51,7 +51,7 @@ use pocketmesh_wire::message::{
 #[derive(Debug, Default)]
 pub struct Execution {
     leases: Leases,
-    sharing: Sharing,
+    scheduler: Scheduler,
     defences: Defences,
     programs: Programs,
     counters: Counters,
@@ -97,12 +97,12 @@ impl Execution {
 
     /// For whom `run` executes a task. `None` if it is not a run of this side.
     pub fn run(&self, run: RunId) -> Option<&SandboxRun> {
-        self.sharing.slots().get(run)
+        self.scheduler.slots().get(run)
     }
 
     /// The number of executions under way, including suspended ones.
     pub fn running(&self) -> usize {
-        self.sharing.slots().in_line() + self.sharing.slots().suspended()
+        self.scheduler.slots().in_line() + self.scheduler.slots().suspended()
     }
 
     /// Accepts or declines a lease. `held` is the offer that it belongs to, if we have bid for
@@ -329,7 +329,7 @@ impl Execution {
         if leases.any(|lease| lease.backlog().next_ready().is_some()) {
             0
         } else {
-            usize::from(context.capacity.slots()).saturating_sub(self.sharing.slots().in_line())
+            usize::from(context.capacity.slots()).saturating_sub(self.scheduler.slots().in_line())
         }
     }
 
@@ -337,7 +337,7 @@ impl Execution {
     pub fn start_runs(&mut self, context: &mut Context) {
         self.bound_kept(context);
         loop {
-            let lost = self.sharing.start_runs(context, &mut self.leases);
+            let lost = self.scheduler.start_runs(context, &mut self.leases);
             if lost == Lost::default() {
                 break;
             }
@@ -369,7 +369,7 @@ impl Execution {
     /// Running tasks have received processor time. The next heartbeat says so.
     pub fn on_processor_time(&mut self, times: &[(RunId, Duration)]) {
         for &(run, received) in times {
-            if let Some((id, more)) = self.sharing.on_processor_time(run, received)
+            if let Some((id, more)) = self.scheduler.on_processor_time(run, received)
                 && let Some(lease) = self.leases.get_mut(&id)
             {
                 lease.add_processor_time(more);
@@ -396,7 +396,7 @@ impl Execution {
             is_native,
             ran,
             ..
-        }) = self.sharing.on_ended(context.now, run)
+        }) = self.scheduler.on_ended(context.now, run)
         else {
             return false;
         };
@@ -568,7 +568,7 @@ impl Execution {
     /// finishes keeps the tasks that it has begun.
     pub fn on_device_changed(&mut self, context: &mut Context) {
         if context.capacity.slots() == 0 {
-            self.sharing.pause(context);
+            self.scheduler.pause(context);
         }
         if context.capacity.open_slots() == 0 {
             for id in self.leases.ids_where(|_| true) {
@@ -578,10 +578,10 @@ impl Execution {
                 lease.leave(DeclineReason::DevicePaused);
                 let returned = if context.capacity.slots() == 0 {
                     let mut tasks = lease.backlog().tasks();
-                    tasks.retain(|&task| !self.sharing.slots().is_suspended(id, task));
+                    tasks.retain(|&task| !self.scheduler.slots().is_suspended(id, task));
                     tasks
                 } else {
-                    let queued = self.sharing.slots().queued().iter();
+                    let queued = self.scheduler.slots().queued().iter();
                     let queued = queued.filter(|run| run.lease == id).map(|run| run.task);
                     queued.chain(lease.backlog().not_begun()).collect()
                 };
@@ -595,7 +595,7 @@ impl Execution {
 
     /// The daemon is about to stop. We accept no more work, and finish tasks that are nearly done.
     pub fn on_stopping(&mut self, context: &mut Context) {
-        self.sharing.count(context.now);
+        self.scheduler.count(context.now);
         let mut awaited = BTreeMap::new();
         // A native task has its checkpoints, and seldom takes as long as the one before it.
         for id in self.leases.ids_where(|it| !it.terms().job().is_native()) {
@@ -604,7 +604,11 @@ impl Execution {
             };
             let (kept, others): (Vec<TaskIndex>, Vec<TaskIndex>) =
                 lease.backlog().tasks().into_iter().partition(|&task| {
-                    let times = self.sharing.slots().time_of(id, task).zip(lease.last_run());
+                    let times = self
+                        .scheduler
+                        .slots()
+                        .time_of(id, task)
+                        .zip(lease.last_run());
                     times.is_some_and(|(ran, took)| stopping::is_nearly_done(ran, took))
                 });
             if !kept.is_empty() {
@@ -668,7 +672,7 @@ impl Execution {
         given
             .iter()
             .for_each(|&task| context.settlement.on_abandoned(&id, task));
-        self.sharing
+        self.scheduler
             .cancel(context, |run| run.lease == id && given.contains(&run.task));
     }
 
@@ -686,7 +690,7 @@ impl Execution {
         context.settlement.on_lease_over(&id);
         context.timers.cancel(Timer::Flush(id));
         context.timers.cancel(Timer::RequesterGone(id));
-        self.sharing.cancel(context, |run| run.lease == id);
+        self.scheduler.cancel(context, |run| run.lease == id);
     }
 
     /// The lease to which a request of `from` belongs. If there is none, tells the requester.

@@ -36,13 +36,13 @@ pub struct Lost {
 /// changed: a task is ready, a run has ended, a payment has arrived, or the timer [`Timer::Share`]
 /// has fired.
 #[derive(Debug, Default)]
-pub struct Sharing {
+pub struct Scheduler {
     slots: Slots,
     /// The lease whose turn it is among those of equal rank.
     turn: LeaseId,
 }
 
-impl Sharing {
+impl Scheduler {
     /// The runs that the sandbox has.
     pub fn slots(&self) -> &Slots {
         &self.slots

@@ -10,7 +10,7 @@ use pocketmesh_protocol::{
             plan::{AuditPlan, aim},
         },
     },
-    reputation::Windows,
+    reputation::BatchCounts,
 };
 use pocketmesh_types::{Auditors, Regime, Target};
 
@@ -23,7 +23,7 @@ const AUDITS: u32 = 10;
 pub(super) fn promise(
     plan: &AuditPlan,
     target: Target,
-    seen: Windows,
+    seen: BatchCounts,
     workers: usize,
     fastest: f64,
 ) -> Promise {

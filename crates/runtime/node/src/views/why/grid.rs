@@ -6,7 +6,7 @@
 use pocketmesh_api::{Grid, GridRange, TaskStage};
 use pocketmesh_protocol::compute::{
     job::view::JobView,
-    verification::task_state::{Ballot, Stage},
+    verification::task_state::{Stage, TaskState},
 };
 use pocketmesh_types::TaskIndex;
 use std::ops::Range;
@@ -62,7 +62,7 @@ fn under_way(
         (task, stage)
     });
     let open = job
-        .ballots()
+        .task_states()
         .range(tasks)
         .filter(move |&(&task, _)| job.held_in(task..task + 1).next().is_none())
         .map(|(&task, ballot)| (task, stage_of(ballot)));
@@ -74,17 +74,17 @@ fn under_way(
 pub fn is_audited(job: JobView<'_>, task: TaskIndex) -> bool {
     let numbers = [task].into_iter().chain(job.spec().check_of(task));
     numbers
-        .filter_map(|number| job.ballots().get(&number))
+        .filter_map(|number| job.task_states().get(&number))
         .any(|ballot| ballot.audit().is_some())
 }
 
-fn stage_of(ballot: &Ballot) -> TaskStage {
-    let mut seats = ballot.seats().values();
+fn stage_of(ballot: &TaskState) -> TaskStage {
+    let mut seats = ballot.assignments().values();
     if ballot.decided().is_some() || seats.any(|seat| seat.stage != Stage::Running) {
         TaskStage::Claimed
-    } else if ballot.was_voided() {
+    } else if ballot.was_invalidated() {
         TaskStage::Void
-    } else if ballot.is_checking() || !ballot.seats().is_empty() {
+    } else if ballot.is_checking() || !ballot.assignments().is_empty() {
         TaskStage::Running
     } else {
         TaskStage::Waiting

@@ -31,7 +31,7 @@ impl Seats {
         let seat = SeatRow {
             audit: grid::is_audited(job, task),
             assigned: Some(now()),
-            ..seat_of(worker)
+            ..assignment_of(worker)
         };
         self.add((task, job.id()), seat);
     }
@@ -81,8 +81,10 @@ impl Seats {
         stage: TaskStage,
         stored: Option<FinalTask>,
     ) -> TaskSeats {
-        let ballot = job.ballots().get(&task);
-        let seated = ballot.iter().flat_map(|ballot| ballot.seats().values());
+        let ballot = job.task_states().get(&task);
+        let seated = ballot
+            .iter()
+            .flat_map(|ballot| ballot.assignments().values());
         let own = ballot.filter(|ballot| ballot.is_checking()).map(|_| me);
         let present: Vec<PeerId> = seated.map(|seat| seat.worker).chain(own).collect();
         let digest = stored
@@ -103,7 +105,7 @@ impl Seats {
                     0,
                     SeatRow {
                         digest,
-                        ..seat_of(worker)
+                        ..assignment_of(worker)
                     },
                 );
             }

@@ -8,14 +8,14 @@ use super::{
 use crate::{
     compute::{
         dispatch::{
-            assigning::{QUEUED_TASK_MAX, unseat},
+            assigning::{QUEUED_TASK_MAX, unassign},
             native::resuming::REPORTS_WITHIN,
             upload::Upload,
         },
         status::Counts,
         verification::{
             tally::Tally,
-            task_state::{Ballot, Stage},
+            task_state::{Stage, TaskState},
         },
     },
     context::Context,
@@ -57,8 +57,8 @@ impl Dismissing<'_> {
     /// What is wrong with a lease, if anything is.
     pub fn fault(&self, context: &Context, lease: &LeaseId) -> Option<Fault> {
         let granted = self.roster.get(lease)?;
-        let seats = granted.seats().iter();
-        let seats = seats.filter_map(|&task| self.tally.seat(task, lease));
+        let seats = granted.assignments().iter();
+        let seats = seats.filter_map(|&task| self.tally.assignment(task, lease));
         fault_of(context, granted, seats, self.spec.wall(), self.upload)
     }
 
@@ -67,14 +67,14 @@ impl Dismissing<'_> {
         let Some(granted) = self.roster.get(lease) else {
             return false;
         };
-        let seats = granted.seats().iter();
+        let seats = granted.assignments().iter();
         let mut ballots = seats.filter_map(|&task| self.tally.get(task));
         if !self.roster.is_too_late(now) {
-            return ballots.any(Ballot::is_open);
+            return ballots.any(TaskState::is_open);
         }
         // specs/protocol/jobs.md §5: only the end of its lease stops a worker. One that is idle may
         // stay until we know who was right.
-        let is_judged = |ballot: &Ballot| ballot.is_checking() && ballot.is_disputed();
+        let is_judged = |ballot: &TaskState| ballot.is_checking() && ballot.is_disputed();
         granted.running().is_empty() && ballots.any(is_judged)
     }
 
@@ -101,7 +101,11 @@ impl Dismissing<'_> {
     /// its worker `is_refuted`.
     pub fn release_audits(&mut self, lease: &LeaseId, is_refuted: bool) {
         if is_refuted {
-            let seats = self.roster.get(lease).into_iter().flat_map(|it| it.seats());
+            let seats = self
+                .roster
+                .get(lease)
+                .into_iter()
+                .flat_map(|it| it.assignments());
             let queued = self.tally.auditors().queue_of(lease);
             for task in Vec::from_iter(queued.chain(seats.copied())) {
                 if let Some(ballot) = self.tally.get_mut(task) {
@@ -116,7 +120,10 @@ impl Dismissing<'_> {
     /// valid, unless `is_void` and nothing final relies on them.
     pub fn vacate_all(&mut self, lease: &LeaseId, is_void: bool) -> Vec<TaskIndex> {
         let granted = self.roster.get(lease).into_iter();
-        let mut tasks: Vec<TaskIndex> = granted.flat_map(GrantedLease::seats).copied().collect();
+        let mut tasks: Vec<TaskIndex> = granted
+            .flat_map(GrantedLease::assignments)
+            .copied()
+            .collect();
         tasks.retain(|&task| self.vacate(task, lease, is_void));
         tasks
     }
@@ -126,22 +133,22 @@ impl Dismissing<'_> {
         let Some(ballot) = self.tally.get_mut(task) else {
             return false;
         };
-        let seat = ballot.seats().get(lease);
+        let seat = ballot.assignments().get(lease);
         let has_claimed = seat.is_some_and(|seat| matches!(seat.stage, Stage::Claimed(..)));
         if has_claimed && (!is_void || ballot.is_settled()) {
             return false;
         }
         if has_claimed {
             // The decision may rely on this claim, so the rule must decide again without it.
-            ballot.void_decision();
+            ballot.invalidate_decision();
             self.counts.dropped += 1;
             // Nobody has refuted the claims of a worker that is just no longer believed.
             let granted = self.roster.get_mut(lease);
             if let Some(granted) = granted.filter(|granted| !granted.is_believed()) {
-                granted.add_voided();
+                granted.add_invalidated();
             }
         }
-        unseat(self.roster, self.tally, task, lease);
+        unassign(self.roster, self.tally, task, lease);
         true
     }
 }

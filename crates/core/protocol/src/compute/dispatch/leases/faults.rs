@@ -4,7 +4,7 @@ use super::{heartbeats::MISSED_AFTER, lease::GrantedLease};
 use crate::{
     compute::{
         dispatch::upload::Upload,
-        verification::task_state::{Seat, Stage},
+        verification::task_state::{Assignment, Stage},
     },
     context::Context,
 };
@@ -48,7 +48,7 @@ pub enum Fault {
 pub fn fault_of<'a>(
     context: &Context,
     granted: &GrantedLease,
-    seats: impl Iterator<Item = &'a Seat>,
+    seats: impl Iterator<Item = &'a Assignment>,
     limit: Duration,
     upload: &Upload,
 ) -> Option<Fault> {
@@ -58,7 +58,7 @@ pub fn fault_of<'a>(
         let was_uploading = !upload.time().is_zero() && gone < upload.moved() + GRACE_DURING_UPLOAD;
         was_uploading && now < gone + GRACE_DURING_UPLOAD
     });
-    if may_return && granted.holder().prefix.is_some() {
+    if may_return && granted.lessee().prefix.is_some() {
         return None;
     }
     if granted.is_lost(now) {
@@ -85,7 +85,7 @@ pub fn fault_of<'a>(
         REVEAL_WITHIN
     };
     let leeway = context.mesh.leeway(&granted.worker());
-    let fault = |seat: &Seat| match seat.stage {
+    let fault = |seat: &Assignment| match seat.stage {
         Stage::Running if heartbeats.stand_still() => Some(Fault::Stalled),
         Stage::Running => is_overdue(seat.assigned).then_some(Fault::Silent),
         Stage::Asked(_, since) if now.since(since) <= reveal_within + leeway => None,

@@ -81,7 +81,7 @@ impl Relation {
 
 /// The worker that gets a lease, and at which price.
 #[derive(Debug, Clone, Copy)]
-pub struct Holder {
+pub struct Lessee {
     pub(crate) worker: PeerId,
     pub(crate) relation: Relation,
     /// The prefix by which it is grouped.
@@ -95,7 +95,7 @@ pub struct Holder {
     pub(crate) price: Price,
 }
 
-impl Holder {
+impl Lessee {
     /// A member or a lender.
     pub fn unpaid(worker: PeerId, relation: Relation, slots: u16) -> Self {
         Self {
@@ -118,7 +118,7 @@ impl Holder {
 /// figures.
 #[derive(Debug)]
 pub struct GrantedLease {
-    holder: Holder,
+    lessee: Lessee,
     since: Instant,
     heard: Instant,
     /// When the worker was last heard after a break of the line.
@@ -169,11 +169,11 @@ struct Quota {
 
 impl GrantedLease {
     /// A lease that is granted now.
-    pub fn new(now: Instant, holder: Holder, is_connected: bool) -> Self {
+    pub fn new(now: Instant, holder: Lessee, is_connected: bool) -> Self {
         let slots = holder.slots.clamp(1, SLOTS_BELIEVED_MAX);
         let quota = FIRST_QUOTA_PER_SLOT * usize::from(slots);
         Self {
-            holder: Holder { slots, ..holder },
+            lessee: Lessee { slots, ..holder },
             since: now,
             heard: now,
             back: now,
@@ -216,12 +216,12 @@ impl GrantedLease {
 
     /// The worker that holds the lease.
     pub fn worker(&self) -> PeerId {
-        self.holder.worker
+        self.lessee.worker
     }
 
     /// The worker, its device and its price.
-    pub fn holder(&self) -> &Holder {
-        &self.holder
+    pub fn lessee(&self) -> &Lessee {
+        &self.lessee
     }
 
     /// The time since we last heard from the worker.
@@ -231,22 +231,22 @@ impl GrantedLease {
 
     /// The number of tasks that the worker runs at once.
     pub fn slots(&self) -> u16 {
-        self.holder.slots
+        self.lessee.slots
     }
 
     pub fn group(&self) -> Group {
-        Group::of(self.holder.worker, self.holder.prefix)
+        Group::of(self.lessee.worker, self.lessee.prefix)
     }
 
     /// What it counts as among the job's bidders.
     pub fn bidder(&self) -> Group {
-        Group::of_bidder(self.holder.worker, self.holder.prefix)
+        Group::of_bidder(self.lessee.worker, self.lessee.prefix)
     }
 
     /// The stated speed of a worker whose word counts. Otherwise 0.
     pub fn believed_speed(&self) -> u32 {
         if self.is_believed() {
-            self.holder.speed
+            self.lessee.speed
         } else {
             0
         }
@@ -265,15 +265,15 @@ impl GrantedLease {
     /// Estimates that speed anew.
     pub(super) fn review_speed(&mut self, now: Instant, here: Reference) {
         let evidence = Evidence {
-            stated: self.holder.speed,
+            stated: self.lessee.speed,
             done: self.service.done,
-            busy: self.running.len().min(self.holder.slots.into()) as u32,
+            busy: self.running.len().min(self.lessee.slots.into()) as u32,
         };
         self.speed.review(now, evidence, here);
     }
 
     pub fn relation(&self) -> Relation {
-        self.holder.relation
+        self.lessee.relation
     }
 
     /// Whether the worker's results need no checks.
@@ -292,7 +292,7 @@ impl GrantedLease {
 
     /// Whether it is a stranger whose address neither we nor a bootstrap peer have seen.
     pub fn is_unverified(&self) -> bool {
-        !self.is_believed() && self.holder.prefix == Some(Prefix::UNVERIFIED)
+        !self.is_believed() && self.lessee.prefix == Some(Prefix::UNVERIFIED)
     }
 
     /// Whether it may be a saboteur beside the assumed share of the bidders, and so checks nothing.
@@ -306,7 +306,7 @@ impl GrantedLease {
 
     /// What the worker is paid for fuel, if anything.
     pub fn price(&self) -> Option<Price> {
-        self.is_paid().then_some(self.holder.price)
+        self.is_paid().then_some(self.lessee.price)
     }
 
     /// The time since the lease began.
@@ -316,7 +316,7 @@ impl GrantedLease {
 
     /// The number of tasks that the worker has finished or is running, as far as its slots suggest.
     pub fn begun(&self) -> u64 {
-        let running = self.running.len().min(usize::from(self.holder.slots));
+        let running = self.running.len().min(usize::from(self.lessee.slots));
         self.service.done + running as u64
     }
 
@@ -326,7 +326,7 @@ impl GrantedLease {
     }
 
     /// The tasks in which the worker has a seat.
-    pub fn seats(&self) -> &BTreeSet<TaskIndex> {
+    pub fn assignments(&self) -> &BTreeSet<TaskIndex> {
         &self.seats
     }
 
@@ -352,7 +352,7 @@ impl GrantedLease {
 
     /// Whether native tasks wait at the worker that it has got beyond its slots.
     pub fn has_queued(&self) -> bool {
-        self.is_queued_ahead && self.running.len() > self.holder.slots.into()
+        self.is_queued_ahead && self.running.len() > self.lessee.slots.into()
     }
 
     pub fn set_queued_ahead(&mut self, is_queued_ahead: bool) {
@@ -361,7 +361,7 @@ impl GrantedLease {
 
     /// A member or a lender runs this many native tasks at once by now.
     pub fn set_slots(&mut self, slots: u16) {
-        self.holder.slots = slots.max(1);
+        self.lessee.slots = slots.max(1);
     }
 
     /// The quota near the end of a job, when each worker may hold only its `share` of the remaining
@@ -536,7 +536,7 @@ impl GrantedLease {
         memory: u64,
     ) -> bool {
         fuels.for_each(|fuel| self.fuel.add(fuel, memory));
-        !self.is_paid() || self.fuel.least_time(self.holder.slots) <= now.since(self.since)
+        !self.is_paid() || self.fuel.least_time(self.lessee.slots) <= now.since(self.since)
     }
 
     /// Whether another `rows` of a claim may be kept as evidence.
@@ -552,7 +552,7 @@ impl GrantedLease {
     }
 
     /// Takes a seat in a task.
-    pub fn sit(&mut self, task: TaskIndex) {
+    pub fn assign(&mut self, task: TaskIndex) {
         self.running.insert(task);
         self.quota.most_running = self.quota.most_running.max(self.running.len());
         self.seats.insert(task);
@@ -565,7 +565,7 @@ impl GrantedLease {
     }
 
     /// Closes the seat in a task: nothing more is expected of the worker there.
-    pub fn close_seat(&mut self, task: TaskIndex) {
+    pub fn close_assignment(&mut self, task: TaskIndex) {
         self.seats.remove(&task);
     }
 
@@ -594,9 +594,9 @@ impl GrantedLease {
         };
         let at_once = self.quota.most_running.min(tasks.into());
         if at_once <= self.quota.slots.into() {
-            return (at_once == usize::from(self.holder.slots)).then_some(false);
+            return (at_once == usize::from(self.lessee.slots)).then_some(false);
         }
-        self.quota.slots = self.holder.slots;
+        self.quota.slots = self.lessee.slots;
         if self.quota.tasks > 0 {
             self.reset_quota();
         }
@@ -680,7 +680,7 @@ impl GrantedLease {
     }
 
     /// Counts a claim that was refuted or dropped.
-    pub fn add_voided(&mut self) {
+    pub fn add_invalidated(&mut self) {
         self.service.voided += 1;
     }
 
@@ -702,7 +702,7 @@ mod tests {
     }
 
     fn lease(slots: u16) -> GrantedLease {
-        let holder = Holder {
+        let holder = Lessee {
             worker: PeerId([1; 32]),
             relation: Relation::Stranger,
             speed: 0,
@@ -764,7 +764,7 @@ mod tests {
     #[test]
     fn a_worker_that_leaves_keeps_the_lease_only_while_it_owes_a_result() {
         let mut lease = lease(1);
-        lease.sit(7);
+        lease.assign(7);
         lease.set_leaving(at(0));
         assert!(!lease.lingers(at(100_000)));
         lease.leave(7);
@@ -786,7 +786,7 @@ mod tests {
         for (seconds, verdict, quota) in [([1, 1, 2, 2], None, 4), ([1; 4], Some(false), 16)] {
             let mut lease = lease(8);
             lease.doubt_slots(2);
-            (0..4).for_each(|task| lease.sit(task));
+            (0..4).for_each(|task| lease.assign(task));
             for it in seconds {
                 lease.add_time(Duration::from_secs(it));
             }
@@ -800,7 +800,7 @@ mod tests {
         let mut lease = lease(2);
         lease.doubt_slots(2);
         for task in 0..2 {
-            lease.sit(task);
+            lease.assign(task);
             lease.add_time(Duration::from_secs(1));
         }
         assert_eq!((0..2).find_map(|_| lease.judge_slots(Fuel(9))), Some(false));

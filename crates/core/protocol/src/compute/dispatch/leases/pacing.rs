@@ -33,7 +33,7 @@ impl Pacing<'_> {
             Regime::Unknown | Regime::Small => f64::INFINITY,
         };
         let target = self.audits.plan().target().unwrap_or_default();
-        let saboteurs = aim(context.reputation.windows(), target).saboteurs;
+        let saboteurs = aim(context.reputation.batch_counts(), target).saboteurs;
         self.roster.spare_slow(left, saboteurs);
     }
 
@@ -43,7 +43,7 @@ impl Pacing<'_> {
         let checks = self
             .audits
             .plan()
-            .checks(context.reputation.windows(), level);
+            .checks(context.reputation.batch_counts(), level);
         let runs = 1.0 + checks.by_workers;
         let workers = || self.roster.employed().map(|(_, granted)| granted);
         let pace: f64 = workers().map(GrantedLease::pace).sum();

@@ -1,7 +1,7 @@
 //! The workers of a job. specs/protocol/leases.md §2.
 
 use super::{
-    lease::{GrantedLease, Holder, Relation},
+    lease::{GrantedLease, Lessee, Relation},
     speed::Reference,
 };
 use crate::{
@@ -163,7 +163,7 @@ impl Roster {
     /// The prefix of each stranger that was not invited as a debtor.
     pub fn prefixes(&self) -> impl Iterator<Item = Option<Prefix>> {
         let drawn = self.employed().filter(|(_, granted)| granted.is_drawn());
-        drawn.map(|(_, granted)| granted.holder().prefix)
+        drawn.map(|(_, granted)| granted.lessee().prefix)
     }
 
     /// How these workers divide into groups.
@@ -264,7 +264,7 @@ impl Roster {
     /// What accepted results have cost beyond the prices that their workers asked.
     pub fn margins(&self) -> Credits {
         let margins = self.leases.values().map(|granted| {
-            let &Holder { ask, price, .. } = granted.holder();
+            let &Lessee { ask, price, .. } = granted.lessee();
             let each = granted.service().owed.0.checked_div(price.0.into());
             each.unwrap_or(0) * u128::from(price.0.saturating_sub(ask.0))
         });
@@ -274,12 +274,12 @@ impl Roster {
     /// The lowest price that a paid worker has asked.
     pub fn lowest_ask(&self) -> Option<Price> {
         let paid = self.leases.values().filter(|granted| granted.is_paid());
-        paid.map(|granted| granted.holder().ask).min()
+        paid.map(|granted| granted.lessee().ask).min()
     }
 
     /// Whether the workers of two leases are in different groups.
     pub fn are_apart(&self, one: &LeaseId, other: &LeaseId) -> bool {
-        let holder = |lease| self.get(lease).map(GrantedLease::holder);
+        let holder = |lease| self.get(lease).map(GrantedLease::lessee);
         holder(one).zip(holder(other)).is_some_and(|(one, other)| {
             one.worker != other.worker && (one.prefix.is_none() || one.prefix != other.prefix)
         })
@@ -290,7 +290,7 @@ impl Roster {
         let leases = self.leases.iter();
         leases
             .filter(|(_, granted)| granted.is_believed() && !self.is_excluded(&granted.worker()))
-            .filter(|(_, granted)| !(granted.has_ended() && granted.seats().is_empty()))
+            .filter(|(_, granted)| !(granted.has_ended() && granted.assignments().is_empty()))
             .map(|(&lease, granted)| (lease, granted.worker(), granted.relation()))
     }
 
@@ -411,7 +411,7 @@ impl Roster {
             };
             self.bidders.add(granted.bidder(), stage);
             self.bans
-                .on_hired(granted.worker(), granted.holder().prefix);
+                .on_hired(granted.worker(), granted.lessee().prefix);
         }
         self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
@@ -615,7 +615,7 @@ mod tests {
     /// Adds a lease of a stranger.
     fn add(roster: &mut Roster) -> LeaseId {
         let lease = LeaseId(Hash([2; 32]));
-        let holder = Holder {
+        let holder = Lessee {
             worker: WORKER,
             relation: Relation::Stranger,
             speed: 0,

@@ -2,7 +2,7 @@
 //! specs/protocol/native.md §4.
 
 use crate::{
-    compute::dispatch::leases::lease::{Holder, Relation},
+    compute::dispatch::leases::lease::{Lessee, Relation},
     context::Context,
 };
 use alloc::{string::String, vec::Vec};
@@ -79,10 +79,10 @@ impl Device {
     }
 
     /// The device as the holder of a lease.
-    pub(crate) fn holder(&self, native: &Native) -> Holder {
-        Holder {
+    pub(crate) fn lessee(&self, native: &Native) -> Lessee {
+        Lessee {
             speed: self.speed,
-            ..Holder::unpaid(self.peer, self.relation, self.slots_for(native))
+            ..Lessee::unpaid(self.peer, self.relation, self.slots_for(native))
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     compute::{
         FinalTask,
         dispatch::{
-            assigning::{sit, unseat},
+            assigning::{assign, unassign},
             leases::{lease::GrantedLease, roster::Roster},
             own_runs::{Fitness, OwnRuns},
             tasks::Tasks,
@@ -112,12 +112,12 @@ impl Placing<'_> {
         let worker = granted.worker();
         // Outputs that wait for a slow line would otherwise fill the worker's disk.
         let open = granted.open_max().max(granted.slots().into());
-        let most = most.min(open.saturating_sub(granted.seats().len()));
+        let most = most.min(open.saturating_sub(granted.assignments().len()));
         let mut tasks = Vec::new();
         while tasks.len() < most
             && let Some(task) = self.take_next(context, worker, usable)
         {
-            sit(self.roster, self.tally, context.now, task, lease);
+            assign(self.roster, self.tally, context.now, task, lease);
             tasks.push(task);
         }
         tasks
@@ -146,7 +146,7 @@ impl Placing<'_> {
     ) -> Vec<(LeaseId, Vec<TaskIndex>)> {
         let mut queued = Vec::new();
         // Near the end, a task that waits at one worker could run at another.
-        let share = self.tally.seats_left(self.tasks.untouched()) / (2 * usable.len().max(1));
+        let share = self.tally.assignments_left(self.tasks.untouched()) / (2 * usable.len().max(1));
         for lease in self.roster.live_ids() {
             let Some(granted) = self.roster.get_mut(&lease) else {
                 continue;
@@ -192,10 +192,14 @@ impl Placing<'_> {
             granted.set_queued_ahead(false);
             // A worker begins its tasks in the order in which it has got them.
             let mut tasks = Vec::from_iter(granted.running().iter().copied());
-            tasks.sort_by_key(|&task| self.tally.seat(task, &lease).map(|seat| seat.assigned));
+            tasks.sort_by_key(|&task| {
+                self.tally
+                    .assignment(task, &lease)
+                    .map(|seat| seat.assigned)
+            });
             let tasks = tasks.split_off(slots);
             for &task in &tasks {
-                unseat(self.roster, self.tally, task, &lease);
+                unassign(self.roster, self.tally, task, &lease);
                 self.tally.rate(task);
             }
             context.send(worker, Recall { lease, tasks });

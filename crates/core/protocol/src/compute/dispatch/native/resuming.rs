@@ -7,10 +7,10 @@ use super::checkpoints::Checkpoints;
 use crate::{
     compute::{
         dispatch::{
-            assigning::{sit, unseat},
+            assigning::{assign, unassign},
             leases::{
                 heartbeats::HEARTBEAT,
-                lease::{GrantedLease, Holder, Relation},
+                lease::{GrantedLease, Lessee, Relation},
                 roster::Roster,
             },
             own_runs::OwnRuns,
@@ -18,7 +18,7 @@ use crate::{
             tasks::Tasks,
         },
         lifecycle::life::Life,
-        verification::{tally::Tally, task_state::Ballot},
+        verification::{tally::Tally, task_state::TaskState},
     },
     context::Context,
 };
@@ -56,7 +56,7 @@ pub struct Resuming<'a> {
 
 impl Resuming<'_> {
     /// Whether a member or a trusted lender may go on with the tasks that it holds.
-    pub fn may_go_on(&self, context: &Context, holder: &Holder) -> bool {
+    pub fn may_go_on(&self, context: &Context, holder: &Lessee) -> bool {
         let may_work = !self.roster.is_excluded(&holder.worker)
             && context.may_hire(&holder.worker)
             && (holder.relation == Relation::Member || !self.fleet_only);
@@ -64,7 +64,7 @@ impl Resuming<'_> {
     }
 
     /// Takes up a lease that was lost in a restart or with its connection. Returns whether it was.
-    pub fn resume_lease(&mut self, now: Instant, lease: LeaseId, holder: Holder) -> bool {
+    pub fn resume_lease(&mut self, now: Instant, lease: LeaseId, holder: Lessee) -> bool {
         match self.roster.get(&lease) {
             None if self.life.is_restored() => {
                 let granted = GrantedLease::new(now, holder, true)
@@ -93,16 +93,16 @@ impl Resuming<'_> {
         let mut taken_over = Vec::new();
         for held in &report.tasks {
             let task = held.task;
-            if self.tally.seat(task, &lease).is_none() {
+            if self.tally.assignment(task, &lease).is_none() {
                 if !self.is_ahead(context.now, held) {
                     recalled.push(task);
                     continue;
                 }
-                if self.tally.get(task).is_some_and(Ballot::is_checking) {
+                if self.tally.get(task).is_some_and(TaskState::is_checking) {
                     taken_over.push(task);
                 }
                 self.end_other_run(context, task);
-                sit(self.roster, self.tally, context.now, task, lease);
+                assign(self.roster, self.tally, context.now, task, lease);
                 assigned.push(task);
             }
             let checkpoint = held
@@ -131,7 +131,7 @@ impl Resuming<'_> {
         let under_way = report.tasks.iter().filter(|it| it.progress_ms.is_some());
         let under_way = BTreeSet::from_iter(under_way.map(|held| held.task));
         let is_old = |task: &TaskIndex| {
-            let seat = self.tally.seat(*task, &report.lease);
+            let seat = self.tally.assignment(*task, &report.lease);
             seat.is_some_and(|seat| now.since(seat.assigned) > HEARTBEAT)
         };
         let granted = self.roster.get(&report.lease).into_iter();
@@ -168,8 +168,8 @@ impl Resuming<'_> {
         ballot.cancel_own_run();
         ballot.release_here();
         self.own_runs.withdraw(task);
-        for lease in Vec::from_iter(ballot.seats().keys().copied()) {
-            if let Some(seat) = unseat(self.roster, self.tally, task, &lease) {
+        for lease in Vec::from_iter(ballot.assignments().keys().copied()) {
+            if let Some(seat) = unassign(self.roster, self.tally, task, &lease) {
                 let tasks = vec![task];
                 context.send(seat.worker, Recall { lease, tasks });
             }

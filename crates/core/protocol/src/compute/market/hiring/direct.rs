@@ -8,7 +8,7 @@ use crate::{
         dispatch::{
             leases::{
                 heartbeats::HEARTBEAT,
-                lease::{GrantedLease, Holder, Relation},
+                lease::{GrantedLease, Lessee, Relation},
             },
             native::devices::Device,
         },
@@ -32,15 +32,15 @@ const QUOTES_WITHIN: Duration = Duration::from_millis(250);
 
 /// The connected devices that work for a job without pay. One that lacks what the tasks need has
 /// no slots.
-pub fn unpaid_workers(context: &Context, job: &JobSpec, fleet_only: bool) -> Vec<Holder> {
+pub fn unpaid_workers(context: &Context, job: &JobSpec, fleet_only: bool) -> Vec<Lessee> {
     let Some(native) = &job.native else {
         let members = context.mesh.members().iter();
-        let members = members.map(|(&peer, &slots)| Holder::unpaid(peer, Relation::Member, slots));
+        let members = members.map(|(&peer, &slots)| Lessee::unpaid(peer, Relation::Member, slots));
         return members.collect();
     };
     let mut devices = Device::others(context);
     devices.retain(|device| device.relation == Relation::Member || !fleet_only);
-    devices.iter().map(|it| it.holder(native)).collect()
+    devices.iter().map(|it| it.lessee(native)).collect()
 }
 
 impl Hiring<'_> {
@@ -75,7 +75,7 @@ impl Hiring<'_> {
 
     /// The lease under which a device takes native tasks. It is granted now if there is none.
     pub fn lease_for(&mut self, context: &mut Context, device: &Device) -> Option<LeaseId> {
-        let holder = device.holder(self.spec.native.as_ref()?);
+        let holder = device.lessee(self.spec.native.as_ref()?);
         let lease = self.roster.lease_of(&device.peer).or_else(|| {
             let unpaid = self.free_unpaid(context);
             let is_delayed = self.delays_leases(context, &unpaid, false);
@@ -86,12 +86,12 @@ impl Hiring<'_> {
     }
 
     /// The members and lenders that could take a lease, if there is work.
-    fn free_unpaid(&self, context: &Context) -> Vec<Holder> {
-        if self.seats_left() == 0 {
+    fn free_unpaid(&self, context: &Context) -> Vec<Lessee> {
+        if self.assignments_left() == 0 {
             return Vec::new();
         }
         let mut unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
-        unpaid.retain(|Holder { worker, slots, .. }| {
+        unpaid.retain(|Lessee { worker, slots, .. }| {
             // The last native tasks under a lease that it leaves may take days.
             let has_left = self.spec.is_native() || self.roster.leases_of(worker).is_empty();
             // One that has worked for pay goes on so, because its results are owed.
@@ -107,11 +107,11 @@ impl Hiring<'_> {
     fn delays_leases(
         &mut self,
         context: &mut Context,
-        unpaid: &[Holder],
+        unpaid: &[Lessee],
         with_trusted: bool,
     ) -> bool {
-        let seats = self.seats_left();
-        if !self.state.holders.may_exist() || seats == 0 {
+        let seats = self.assignments_left();
+        if !self.state.sources.may_exist() || seats == 0 {
             return false;
         }
         let mut candidates = self.eligible(context);
@@ -120,32 +120,32 @@ impl Hiring<'_> {
                 || (with_trusted && context.consent.trusts(peer))
         });
         self.state
-            .holders
+            .sources
             .seek(context, self.spec, &candidates, seats);
-        self.roster.is_empty() && self.state.holders.wait(context, Timer::Inquire(self.job))
+        self.roster.is_empty() && self.state.sources.wait(context, Timer::Inquire(self.job))
     }
 
     /// Keeps only the holders among these workers, if they have a slot for each task. Any other
     /// would fetch the files as soon as it had a lease.
-    fn spare_others(&self, context: &mut Context, unpaid: &mut Vec<Holder>) {
+    fn spare_others(&self, context: &mut Context, unpaid: &mut Vec<Lessee>) {
         let mut holders = unpaid.clone();
-        holders.retain(|it| self.state.holders.contains(context, self.spec, &it.worker));
+        holders.retain(|it| self.state.sources.contains(context, self.spec, &it.worker));
         let slots: usize = holders.iter().map(|it| usize::from(it.slots)).sum();
-        if slots >= self.seats_left() {
+        if slots >= self.assignments_left() {
             *unpaid = holders;
         }
     }
 
     /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
-    fn hire_unpaid(&mut self, context: &mut Context, holder: Holder) -> LeaseId {
-        let Holder { worker, price, .. } = holder;
+    fn hire_unpaid(&mut self, context: &mut Context, holder: Lessee) -> LeaseId {
+        let Lessee { worker, price, .. } = holder;
         let terms = LeaseTerms {
             heartbeat: HEARTBEAT,
             commits_first: false,
             payment: budget::terms(),
             holders: self
                 .state
-                .holders
+                .sources
                 .named_to(worker, holder.relation == Relation::Member),
         };
         // No offer has this id. It makes the leases of a worker differ.
@@ -223,7 +223,7 @@ impl Hiring<'_> {
                 debtors::replace_repaid(context, self.roster);
             }
         }
-        let seen = context.reputation.windows();
+        let seen = context.reputation.batch_counts();
         self.audits.plan_mut().regroup(seen, self.roster.census());
     }
 
@@ -232,7 +232,7 @@ impl Hiring<'_> {
         if self.state.trust.checks {
             self.wanted(context)
         } else {
-            self.seats_left()
+            self.assignments_left()
         }
     }
 
@@ -241,7 +241,7 @@ impl Hiring<'_> {
         let mut winners = Vec::new();
         let mut quotes = self.state.inquiries.take_quotes(context.now);
         quotes.sort_by_cached_key(|(worker, _)| {
-            !self.state.holders.contains(context, self.spec, worker)
+            !self.state.sources.contains(context, self.spec, worker)
         });
         for (worker, quote) in quotes {
             let may_work = context.consent.trusts(&worker)

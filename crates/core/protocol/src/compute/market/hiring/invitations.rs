@@ -6,7 +6,7 @@ use crate::{
         market::{
             demand::{Demand, Market, Winner},
             inquiries::Inquiries,
-            sources::{Holders, answer_due},
+            sources::{Sources, answer_due},
         },
     },
     context::Context,
@@ -24,7 +24,7 @@ const INVITED_MAX: usize = 8;
 pub struct Invitations<'a> {
     pub(super) job: JobId,
     pub(super) spec: &'a JobSpec,
-    pub(super) holders: &'a mut Holders,
+    pub(super) sources: &'a mut Sources,
     pub(super) inquiries: &'a mut Inquiries,
     pub(super) market: &'a mut Market,
 }
@@ -40,7 +40,7 @@ impl Invitations<'_> {
         peers.retain(|peer| {
             // Otherwise a peer could attract every job with its reply, and deliver none.
             let seen = context.reputation.of(peer);
-            seen.failed <= seen.served && self.holders.contains(context, self.spec, peer)
+            seen.failed <= seen.served && self.sources.contains(context, self.spec, peer)
         });
         // A warm worker comes first. Chance orders the others, since a peer can choose its id.
         peers.sort_by_cached_key(|&peer| {
@@ -55,7 +55,7 @@ impl Invitations<'_> {
             context.timers.set_sooner(Timer::OfferAgain(self.job), due);
         }
         let has_asked = !peers.is_empty();
-        self.holders.on_invited(peers);
+        self.sources.on_invited(peers);
         has_asked
     }
 
@@ -64,7 +64,7 @@ impl Invitations<'_> {
         if self.inquiries.awaited_until(context.now).is_some() {
             return Vec::new();
         }
-        let invited = self.holders.take_invited();
+        let invited = self.sources.take_invited();
         if invited.is_empty() {
             return Vec::new();
         }

@@ -3,7 +3,7 @@
 use crate::{
     compute::{
         lifecycle::estimate::Bottleneck,
-        market::{debtors::Debtors, demand::Market, inquiries::Inquiries, sources::Holders},
+        market::{debtors::Debtors, demand::Market, inquiries::Inquiries, sources::Sources},
         options::{JobOptions, TrustOptions},
     },
     context::Context,
@@ -14,7 +14,7 @@ use pocketmesh_types::{JobId, JobSpec, OfferId, PeerId, factors::Requirements};
 #[derive(Debug)]
 pub struct State {
     pub(super) market: Market,
-    pub(super) holders: Holders,
+    pub(super) sources: Sources,
     pub(super) inquiries: Inquiries,
     pub(super) debtors: Debtors,
     pub(super) fleet_only: bool,
@@ -30,7 +30,7 @@ impl State {
     pub fn new(job: JobId, spec: &JobSpec, options: &JobOptions) -> Self {
         Self {
             market: Market::new(job, options.trust),
-            holders: Holders::new(job, spec),
+            sources: Sources::new(job, spec),
             inquiries: Inquiries::default(),
             debtors: Debtors::default(),
             fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
@@ -47,8 +47,8 @@ impl State {
     }
 
     /// The neighbours that have the job's largest file.
-    pub fn holders(&self) -> &Holders {
-        &self.holders
+    pub fn sources(&self) -> &Sources {
+        &self.sources
     }
 
     /// Whether a trusted worker, a holder or a debtor owes an answer to this inquiry.

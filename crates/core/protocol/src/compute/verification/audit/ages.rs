@@ -4,7 +4,7 @@
 //! A window needs about as many audits whether it is short or long. So closing early costs little
 //! where tasks are short, and nearly a second run of everything where they are long.
 
-use super::batches::WindowId;
+use super::batches::BatchId;
 use crate::compute::status::Sample;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -39,8 +39,8 @@ pub struct Outlook {
 /// The ages of the windows that still fill. They begin anew at a restart.
 #[derive(Debug, Default)]
 pub struct Ages {
-    first_seen: BTreeMap<WindowId, Instant>,
-    due: BTreeSet<WindowId>,
+    first_seen: BTreeMap<BatchId, Instant>,
+    due: BTreeSet<BatchId>,
     /// When the last window became due.
     last_due: Instant,
     behind_since: Option<Instant>,
@@ -49,7 +49,7 @@ pub struct Ages {
 
 impl Ages {
     /// Whether a window is to close now.
-    pub fn is_due(&self, window: WindowId) -> bool {
+    pub fn is_due(&self, window: BatchId) -> bool {
         self.due.contains(&window)
     }
 
@@ -62,7 +62,7 @@ impl Ages {
     pub fn review(
         &mut self,
         now: Instant,
-        filling: &BTreeMap<WindowId, u32>,
+        filling: &BTreeMap<BatchId, u32>,
         outlook: Outlook,
         sample: impl Fn(u32) -> Sample,
     ) {
@@ -77,7 +77,7 @@ impl Ages {
         } else {
             AGE_MAX
         };
-        let old: Vec<(&WindowId, &u32)> = filling
+        let old: Vec<(&BatchId, &u32)> = filling
             .iter()
             .filter(|&(&id, _)| now.since(*self.first_seen.entry(id).or_insert(now)) >= age_max)
             .collect();

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies a window within its job.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct WindowId(pub u32);
+pub struct BatchId(pub u32);
 
 /// Whether a window still accepts results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub enum Stage {
 
 /// Results of one worker that become final or void together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Window {
+pub struct AuditBatch {
     owner: PeerId,
     stage: Stage,
     results: RangeSet,
@@ -49,7 +49,7 @@ pub struct Window {
     open: BTreeSet<TaskIndex>,
 }
 
-impl Window {
+impl AuditBatch {
     fn new(owner: PeerId) -> Self {
         Self {
             owner,
@@ -118,48 +118,48 @@ impl Window {
 
 /// The windows of a job that are neither final nor void.
 #[derive(Debug, Clone, Default)]
-pub struct Windows {
-    windows: BTreeMap<WindowId, Window>,
-    filling: BTreeMap<PeerId, WindowId>,
+pub struct AuditBatches {
+    windows: BTreeMap<BatchId, AuditBatch>,
+    filling: BTreeMap<PeerId, BatchId>,
     next: u32,
 }
 
-impl Windows {
+impl AuditBatches {
     /// The window for a worker's next results.
-    pub fn of(&mut self, worker: PeerId) -> WindowId {
+    pub fn of(&mut self, worker: PeerId) -> BatchId {
         if let Some(&id) = self.filling.get(&worker) {
             return id;
         }
-        let id = WindowId(self.next);
+        let id = BatchId(self.next);
         self.add(id, worker);
         id
     }
 
-    fn add(&mut self, id: WindowId, owner: PeerId) {
+    fn add(&mut self, id: BatchId, owner: PeerId) {
         self.next = self.next.max(id.0 + 1);
-        self.windows.insert(id, Window::new(owner));
+        self.windows.insert(id, AuditBatch::new(owner));
         self.filling.insert(owner, id);
     }
 
     /// Restores a window from before the restart.
-    pub fn restore(&mut self, id: WindowId, owner: PeerId) {
+    pub fn restore(&mut self, id: BatchId, owner: PeerId) {
         if !self.windows.contains_key(&id) {
             self.add(id, owner);
         }
     }
 
     /// One window.
-    pub fn get(&self, id: WindowId) -> Option<&Window> {
+    pub fn get(&self, id: BatchId) -> Option<&AuditBatch> {
         self.windows.get(&id)
     }
 
     /// All windows.
-    pub fn iter(&self) -> impl Iterator<Item = (WindowId, &Window)> {
+    pub fn iter(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         self.windows.iter().map(|(&id, window)| (id, window))
     }
 
     /// The windows that still accept results.
-    pub fn filling(&self) -> impl Iterator<Item = (WindowId, &Window)> {
+    pub fn filling(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         self.filling
             .values()
             .filter_map(|id| Some((*id, self.windows.get(id)?)))
@@ -167,7 +167,7 @@ impl Windows {
 
     /// Adds results that are delivered and on disk. Returns whether it did: a closed window accepts
     /// none, and no window accepts a result twice.
-    pub fn deliver(&mut self, id: WindowId, tasks: Range<TaskIndex>) -> bool {
+    pub fn deliver(&mut self, id: BatchId, tasks: Range<TaskIndex>) -> bool {
         match self.windows.get_mut(&id) {
             Some(window) if window.stage == Stage::Filling => {
                 let is_new = window.results.insert_range(tasks.clone());
@@ -179,7 +179,7 @@ impl Windows {
 
     /// Removes a result that was decided by other means. It no longer shares the fate of its
     /// window.
-    pub fn take_out(&mut self, id: WindowId, task: TaskIndex) {
+    pub fn take_out(&mut self, id: BatchId, task: TaskIndex) {
         if let Some(window) = self.windows.get_mut(&id) {
             window.results.remove(task);
             window.fresh.remove(task);
@@ -192,7 +192,7 @@ impl Windows {
     /// predict.
     pub fn draw_fresh(
         &mut self,
-        id: WindowId,
+        id: BatchId,
         count: u32,
         below: impl FnMut(u32) -> u32,
     ) -> Vec<TaskIndex> {
@@ -208,27 +208,27 @@ impl Windows {
     /// are fewer.
     pub fn draw(
         &mut self,
-        id: WindowId,
+        id: BatchId,
         count: u32,
         below: impl FnMut(u32) -> u32,
     ) -> Vec<TaskIndex> {
         if self.filling_now(id).is_none() {
             return Vec::new();
         }
-        let undrawn = self.get(id).map(Window::undrawn).unwrap_or_default();
+        let undrawn = self.get(id).map(AuditBatch::undrawn).unwrap_or_default();
         let audits = undrawn.at(sample(undrawn.len(), count, below));
         self.restore_drawn(id, &audits, true);
         audits
     }
 
-    fn filling_now(&self, id: WindowId) -> Option<&Window> {
+    fn filling_now(&self, id: BatchId) -> Option<&AuditBatch> {
         self.windows
             .get(&id)
             .filter(|window| window.stage == Stage::Filling)
     }
 
     /// Records that these results of a window were drawn, and whether it was closed.
-    pub fn restore_drawn(&mut self, id: WindowId, audits: &[TaskIndex], is_closed: bool) {
+    pub fn restore_drawn(&mut self, id: BatchId, audits: &[TaskIndex], is_closed: bool) {
         let Some(window) = self.windows.get_mut(&id) else {
             return;
         };
@@ -250,14 +250,14 @@ impl Windows {
     }
 
     /// Records that an audit agreed with the result.
-    pub fn agree(&mut self, id: WindowId, task: TaskIndex) {
+    pub fn agree(&mut self, id: BatchId, task: TaskIndex) {
         if let Some(window) = self.windows.get_mut(&id) {
             window.open.remove(&task);
         }
     }
 
     /// Removes and returns a window that has passed, to be made final.
-    pub fn take_passed(&mut self, id: WindowId) -> Option<Window> {
+    pub fn take_passed(&mut self, id: BatchId) -> Option<AuditBatch> {
         if self.windows.get(&id)?.has_passed() {
             self.remove(id)
         } else {
@@ -266,8 +266,8 @@ impl Windows {
     }
 
     /// Removes and returns all windows of a worker, because one of its claims was refuted.
-    pub fn void(&mut self, owner: &PeerId) -> Vec<(WindowId, Window)> {
-        let ids: Vec<WindowId> = self
+    pub fn invalidate(&mut self, owner: &PeerId) -> Vec<(BatchId, AuditBatch)> {
+        let ids: Vec<BatchId> = self
             .windows
             .iter()
             .filter(|(_, window)| window.owner == *owner)
@@ -279,7 +279,7 @@ impl Windows {
     }
 
     /// Removes and returns a window.
-    pub fn remove(&mut self, id: WindowId) -> Option<Window> {
+    pub fn remove(&mut self, id: BatchId) -> Option<AuditBatch> {
         let window = self.windows.remove(&id)?;
         if self.filling.get(&window.owner) == Some(&id) {
             self.filling.remove(&window.owner);
@@ -336,12 +336,12 @@ mod tests {
 
     #[test]
     fn a_window_is_final_only_after_all_that_was_drawn_agreed() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let id = windows.of(peer(1));
         assert!(windows.deliver(id, 10..30) && !windows.deliver(id, 29..31));
         let audits = windows.draw(id, 5, rng(2));
         assert_eq!(
-            (audits.len(), windows.get(id).map(Window::audits)),
+            (audits.len(), windows.get(id).map(AuditBatch::audits)),
             (5, Some(5))
         );
         assert!(!windows.deliver(id, 40..41), "closed");
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn each_draw_from_a_filling_window_takes_new_results_and_none_twice() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let id = windows.of(peer(1));
         let mut drawn = BTreeSet::new();
         for part in 0..4 {
@@ -378,22 +378,22 @@ mod tests {
         assert_eq!(windows.take_passed(id), None, "it still fills");
         let rest = windows.draw(id, 100, rng(10));
         assert!(rest.len() == 32 && rest.iter().all(|task| drawn.insert(*task)));
-        assert_eq!(windows.get(id).map(Window::audits), Some(40));
+        assert_eq!(windows.get(id).map(AuditBatch::audits), Some(40));
         rest.iter().for_each(|&task| windows.agree(id, task));
         assert!(windows.take_passed(id).is_some());
     }
 
     #[test]
     fn a_refuted_worker_loses_all_its_windows_and_no_other_does() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let (first, other) = (windows.of(peer(1)), windows.of(peer(2)));
         windows.deliver(first, 0..5);
         windows.draw(first, 1, rng(3));
         let second = windows.of(peer(1));
         assert_ne!(first, second);
         windows.deliver(second, 5..7);
-        let voided: Vec<WindowId> = windows
-            .void(&peer(1))
+        let voided: Vec<BatchId> = windows
+            .invalidate(&peer(1))
             .into_iter()
             .map(|(id, _)| id)
             .collect();
@@ -407,7 +407,7 @@ mod tests {
 
     #[test]
     fn a_removed_result_is_not_audited_and_leaves_its_window() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let id = windows.of(peer(1));
         windows.deliver(id, 0..3);
         windows.draw(id, 3, rng(5));
@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn short_windows_are_drawn_whole() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let id = windows.of(peer(1));
         windows.deliver(id, 3..6);
         windows.deliver(id, 9..10);

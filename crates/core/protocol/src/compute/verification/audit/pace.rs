@@ -6,7 +6,7 @@
 //! audited. The pace is measured against the slower workers. Saboteurs cannot push that average up,
 //! however fast they are.
 
-use super::{batches::WindowId, sizing::Ppm};
+use super::{batches::BatchId, sizing::Ppm};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::PeerId;
 
@@ -16,12 +16,12 @@ pub struct Paces {
     delivered: BTreeMap<PeerId, u64>,
     agreed: BTreeMap<PeerId, u32>,
     /// What each worker had delivered when a window that still fills got its first result.
-    before: BTreeMap<WindowId, BTreeMap<PeerId, u64>>,
+    before: BTreeMap<BatchId, BTreeMap<PeerId, u64>>,
 }
 
 impl Paces {
     /// A worker has delivered the first result of a task, into this window.
-    pub fn on_delivered(&mut self, worker: PeerId, window: WindowId) {
+    pub fn on_delivered(&mut self, worker: PeerId, window: BatchId) {
         if !self.before.contains_key(&window) {
             self.before.insert(window, self.delivered.clone());
         }
@@ -29,7 +29,7 @@ impl Paces {
     }
 
     /// A window takes no more results.
-    pub fn on_closed(&mut self, window: WindowId) {
+    pub fn on_closed(&mut self, window: BatchId) {
         self.before.remove(&window);
     }
 
@@ -45,7 +45,7 @@ impl Paces {
 
     /// How many times as fast as the average a worker has filled a window, at least 1. The average
     /// leaves out the fastest `workers`: as many as there may be `saboteurs`.
-    pub fn of(&self, worker: &PeerId, window: WindowId, workers: &[PeerId], saboteurs: Ppm) -> f64 {
+    pub fn of(&self, worker: &PeerId, window: BatchId, workers: &[PeerId], saboteurs: Ppm) -> f64 {
         let before = self.before.get(&window);
         let since = |peer: &PeerId| {
             let now = self.delivered.get(peer).copied().unwrap_or_default();
@@ -87,7 +87,7 @@ mod tests {
         let mut paces = Paces::default();
         let workers = workers(u8::try_from(counts.len()).expect("a few"));
         for (at, (worker, &count)) in workers.iter().zip(counts).enumerate() {
-            (0..count).for_each(|_| paces.on_delivered(*worker, WindowId(at as u32)));
+            (0..count).for_each(|_| paces.on_delivered(*worker, BatchId(at as u32)));
         }
         (paces, workers)
     }
@@ -96,7 +96,7 @@ mod tests {
     fn of(counts: &[u32], worker: usize) -> f64 {
         let (mut paces, workers) = filled(counts);
         paces.before.values_mut().for_each(BTreeMap::clear);
-        paces.of(&workers[worker], WindowId(worker as u32), &workers, FIFTH)
+        paces.of(&workers[worker], BatchId(worker as u32), &workers, FIFTH)
     }
 
     #[test]
@@ -124,11 +124,11 @@ mod tests {
     #[test]
     fn only_what_came_while_the_window_filled_counts() {
         let (mut paces, workers) = filled(&[1_000, 1_000, 1_000, 1_000, 1_000]);
-        paces.on_closed(WindowId(0));
+        paces.on_closed(BatchId(0));
         for worker in &workers {
-            (0..10).for_each(|_| paces.on_delivered(*worker, WindowId(9)));
+            (0..10).for_each(|_| paces.on_delivered(*worker, BatchId(9)));
         }
-        (0..10).for_each(|_| paces.on_delivered(workers[0], WindowId(9)));
-        assert!((paces.of(&workers[0], WindowId(9), &workers, FIFTH) - 2.0).abs() < 1e-9);
+        (0..10).for_each(|_| paces.on_delivered(workers[0], BatchId(9)));
+        assert!((paces.of(&workers[0], BatchId(9), &workers, FIFTH) - 2.0).abs() < 1e-9);
     }
 }

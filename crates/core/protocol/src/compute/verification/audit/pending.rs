@@ -6,7 +6,7 @@
 
 use super::{
     ages::{Ages, Outlook},
-    batches::{Stage, Window, WindowId, Windows},
+    batches::{AuditBatch, AuditBatches, BatchId, Stage},
     pace::Paces,
     pools::{self, Pools, Round},
     sizing::Ppm,
@@ -21,14 +21,14 @@ use crate::{
             task_state::Audit,
         },
     },
-    reputation::Windows as Seen,
+    reputation::BatchCounts as Seen,
 };
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use pocketmesh_ledger::slices::Row;
+use pocketmesh_ledger::payment_batches::Row;
 use pocketmesh_types::{ClaimId, Instant, LeaseId, Outcome, PeerId, TaskIndex, limits};
 
 /// New results of a worker of which at least one is audited: a quarter of what it may have unpaid.
@@ -55,15 +55,15 @@ pub struct Delivery {
 #[derive(Debug, Default)]
 pub struct Delivered {
     /// The results that are held now, one batch for each record.
-    pub(crate) batches: Vec<Batch>,
+    pub(crate) batches: Vec<ClaimResults>,
     /// Whether tasks were reopened, because their workers were excluded meanwhile.
     pub(crate) has_reopened: bool,
 }
 
 /// Results of one window that one claim has delivered.
 #[derive(Debug)]
-pub struct Batch {
-    pub(crate) window: WindowId,
+pub struct ClaimResults {
+    pub(crate) window: BatchId,
     pub(crate) worker: PeerId,
     pub(crate) claim: ClaimId,
     pub(crate) tasks: Vec<FinalTask>,
@@ -72,7 +72,7 @@ pub struct Batch {
 /// A result in a window.
 #[derive(Debug, Clone, Copy)]
 pub struct Held {
-    pub(crate) window: WindowId,
+    pub(crate) window: BatchId,
     /// The lease under which it was delivered. The default if that was before a restart.
     pub(crate) lease: LeaseId,
     /// The worker of a second seat that agreed with it, and its lease.
@@ -93,7 +93,7 @@ impl Held {
     }
 
     /// The leases under which it was stated.
-    pub fn seats(&self) -> impl Iterator<Item = LeaseId> + use<> {
+    pub fn assignments(&self) -> impl Iterator<Item = LeaseId> + use<> {
         [Some(self.lease), self.beside.map(|(lease, _)| lease)]
             .into_iter()
             .flatten()
@@ -119,7 +119,7 @@ pub struct Crew {
 /// Results that were drawn from a window. Their tasks run once more.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
-    pub(crate) window: WindowId,
+    pub(crate) window: BatchId,
     pub(crate) tasks: Vec<TaskIndex>,
     /// Whether the requester runs them itself.
     pub(crate) is_own: bool,
@@ -134,7 +134,7 @@ pub struct Draw {
 /// Audits of one window with which the same workers have agreed.
 #[derive(Debug)]
 pub struct Agreement {
-    pub(crate) window: WindowId,
+    pub(crate) window: BatchId,
     /// Empty if the requester has run the audits.
     pub(crate) checkers: Vec<PeerId>,
     pub(crate) tasks: Vec<TaskIndex>,
@@ -155,7 +155,7 @@ pub struct Agreement {
 #[derive(Debug)]
 pub struct Audits {
     plan: AuditPlan,
-    windows: Windows,
+    windows: AuditBatches,
     /// Boxed, because a tree moves its values, and results come in random order.
     held: BTreeMap<TaskIndex, Box<Held>>,
     /// The workers that have confirmed held results which the requester has not run itself.
@@ -167,17 +167,17 @@ pub struct Audits {
     cross_checks: CrossChecks,
     /// The newest window that was filling when another closed alone. The bound of that one has
     /// counted on the results of these windows, so they may not count in a pool again.
-    unpoolable: Option<WindowId>,
+    unpoolable: Option<BatchId>,
     /// Windows that still fill, and of which workers have audited a part.
-    by_others: BTreeSet<WindowId>,
+    by_others: BTreeSet<BatchId>,
     /// The share of saboteurs among its auditors that each window's draws have planned for.
-    planned: BTreeMap<WindowId, Ppm>,
+    planned: BTreeMap<BatchId, Ppm>,
     /// Audits that have agreed, for the journal.
-    agreed: BTreeMap<WindowId, Vec<TaskIndex>>,
+    agreed: BTreeMap<BatchId, Vec<TaskIndex>>,
     /// Windows with draws that are being written, and how many.
-    storing: BTreeMap<WindowId, u32>,
+    storing: BTreeMap<BatchId, u32>,
     /// Windows that were drawn from before the restart.
-    restored: BTreeSet<WindowId>,
+    restored: BTreeSet<BatchId>,
 }
 
 impl Audits {
@@ -185,7 +185,7 @@ impl Audits {
     pub fn new(plan: AuditPlan) -> Self {
         Self {
             plan,
-            windows: Windows::default(),
+            windows: AuditBatches::default(),
             held: BTreeMap::new(),
             checkers: BTreeMap::new(),
             delivered: Vec::new(),
@@ -276,17 +276,17 @@ impl Audits {
     }
 
     /// The window that a worker's next results go into.
-    pub fn window_of(&mut self, worker: PeerId) -> WindowId {
+    pub fn batch_of(&mut self, worker: PeerId) -> BatchId {
         self.windows.of(worker)
     }
 
     /// The owner of a window that is neither final nor void.
-    pub fn owner(&self, window: WindowId) -> Option<PeerId> {
-        self.windows.get(window).map(Window::owner)
+    pub fn owner(&self, window: BatchId) -> Option<PeerId> {
+        self.windows.get(window).map(AuditBatch::owner)
     }
 
     /// Whether a worker has a window that is neither final nor void.
-    pub fn has_window(&self, worker: &PeerId) -> bool {
+    pub fn has_batch(&self, worker: &PeerId) -> bool {
         self.windows
             .iter()
             .any(|(_, window)| window.owner() == *worker)
@@ -364,15 +364,15 @@ impl Audits {
         full: u32,
         is_done: impl Fn(&PeerId) -> bool,
         part_of: impl Fn(&PeerId) -> u32,
-    ) -> Vec<(WindowId, bool)> {
-        let is_full = |window: &Window| {
+    ) -> Vec<(BatchId, bool)> {
+        let is_full = |window: &AuditBatch| {
             let len = window.results().len();
             len >= full || (len > 0 && is_done(&window.owner()))
         };
-        let is_first = |window: &Window| {
+        let is_first = |window: &AuditBatch| {
             window.fresh() > 0 && window.audits() == 0 && self.paces.agreed(&window.owner()) == 0
         };
-        let has_part = |window: &Window| {
+        let has_part = |window: &AuditBatch| {
             let is_long = || window.fresh() >= part_of(&window.owner());
             is_first(window) || (window.fresh() >= PART_MIN && is_long())
         };
@@ -396,12 +396,12 @@ impl Audits {
     }
 
     /// Whether a window has closed in a pool that is not through its audits.
-    pub fn is_in_pool(&self, window: WindowId) -> bool {
+    pub fn is_in_pool(&self, window: BatchId) -> bool {
         self.pools.holds_back(&self.windows, window)
     }
 
     /// The windows that fill, and have results.
-    pub fn begun(&self) -> impl Iterator<Item = (WindowId, &Window)> {
+    pub fn begun(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         let filling = self.windows.filling();
         filling.filter(|(_, window)| !window.results().is_empty())
     }
@@ -449,7 +449,7 @@ impl Audits {
         // saboteur's, and in each at most f ÷ (1 − f) lies were confirmed on average.
         let f = f64::from(aim.saboteurs.0.min(999_999)) / 1e6;
         let hidden = self.by_others.len() as f64 * f * f / (1.0 - f);
-        let members: Vec<WindowId> = self.begun().map(|(id, _)| id).collect();
+        let members: Vec<BatchId> = self.begun().map(|(id, _)| id).collect();
         let draws = self.pools.close(
             &mut self.windows,
             &members,
@@ -522,7 +522,7 @@ impl Audits {
     /// Draws the cross-checks of a window. `below(m)` is a random number below m.
     pub fn draw_cross_checks(
         &mut self,
-        id: WindowId,
+        id: BatchId,
         level: Level,
         odds: Odds,
         below: impl FnMut(usize) -> usize,
@@ -556,16 +556,16 @@ impl Audits {
     }
 
     /// The share of saboteurs among the auditors of a window that was planned for.
-    pub fn planned(&self, window: WindowId) -> Ppm {
+    pub fn planned(&self, window: BatchId) -> Ppm {
         self.planned.get(&window).copied().unwrap_or_default()
     }
 
     /// One result of a window.
-    pub fn first_in(&self, window: WindowId) -> Option<&Held> {
+    pub fn first_in(&self, window: BatchId) -> Option<&Held> {
         self.held_in(window).next()
     }
 
-    fn held_in(&self, window: WindowId) -> impl Iterator<Item = &Held> {
+    fn held_in(&self, window: BatchId) -> impl Iterator<Item = &Held> {
         let window = self.windows.get(window).into_iter();
         let tasks = window.flat_map(|window| window.results().iter());
         tasks.filter_map(|task| self.get(task))
@@ -582,7 +582,7 @@ impl Audits {
     /// owner's `friends` with this chance at most. `below(m)` is a random number below m.
     pub fn draw(
         &mut self,
-        id: WindowId,
+        id: BatchId,
         is_last: bool,
         (crew, friends): (&Crew, Ppm),
         mut below: impl FnMut(usize) -> usize,
@@ -591,7 +591,7 @@ impl Audits {
         let workers = crew.workers.len();
         let usual = self
             .plan
-            .window(u32::try_from(workers).unwrap_or(u32::MAX))
+            .batch_size(u32::try_from(workers).unwrap_or(u32::MAX))
             .usual;
         let window = self.windows.get(id)?;
         let owner = window.owner();
@@ -675,7 +675,7 @@ impl Audits {
     }
 
     /// A draw is on disk.
-    pub fn on_draw_stored(&mut self, window: WindowId) {
+    pub fn on_draw_stored(&mut self, window: BatchId) {
         match self.storing.get_mut(&window) {
             Some(draws) if *draws > 1 => *draws -= 1,
             _ => drop(self.storing.remove(&window)),
@@ -683,7 +683,7 @@ impl Audits {
     }
 
     /// The drawn results of a window whose audits have not agreed.
-    pub fn open_audits(&self, window: WindowId) -> Vec<TaskIndex> {
+    pub fn open_audits(&self, window: BatchId) -> Vec<TaskIndex> {
         self.windows
             .get(window)
             .map(|window| window.open_audits().collect())
@@ -702,7 +702,7 @@ impl Audits {
         self.agreed.entry(audit.window).or_default().push(task);
     }
 
-    fn set_checkers(&mut self, window: WindowId, task: TaskIndex, checkers: Vec<PeerId>) {
+    fn set_checkers(&mut self, window: BatchId, task: TaskIndex, checkers: Vec<PeerId>) {
         if self.get(task).is_some_and(|held| held.window == window) {
             self.checkers.insert(task, checkers);
         }
@@ -728,10 +728,10 @@ impl Audits {
     }
 
     /// Takes the windows whose audits have all agreed.
-    pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+    pub fn take_passed(&mut self) -> Vec<(BatchId, AuditBatch)> {
         let has_passed =
-            |id, window: &Window| window.has_passed() && !self.storing.contains_key(&id);
-        let mut passed: Vec<WindowId> = self
+            |id, window: &AuditBatch| window.has_passed() && !self.storing.contains_key(&id);
+        let mut passed: Vec<BatchId> = self
             .windows
             .iter()
             .filter(|&(id, window)| has_passed(id, window) && !self.cross_checks.contains(id))
@@ -747,7 +747,7 @@ impl Audits {
     }
 
     /// Takes a window that is final, now or before the restart.
-    pub fn remove(&mut self, id: WindowId) -> Option<Window> {
+    pub fn remove(&mut self, id: BatchId) -> Option<AuditBatch> {
         let window = self.windows.remove(id)?;
         self.planned.remove(&id);
         self.pools.remove(id);
@@ -756,25 +756,25 @@ impl Audits {
     }
 
     /// Takes all windows of a worker whose claim was refuted.
-    pub fn void(&mut self, worker: &PeerId) -> Vec<(WindowId, Window)> {
-        self.cross_checks.on_void(worker);
+    pub fn invalidate(&mut self, worker: &PeerId) -> Vec<(BatchId, AuditBatch)> {
+        self.cross_checks.on_invalidated(worker);
         // The journal does not say which draws were early, so this assumes the worst.
-        let is_drawn = |(_, it): (_, &Window)| it.owner() == *worker && it.audits() > 0;
+        let is_drawn = |(_, it): (_, &AuditBatch)| it.owner() == *worker && it.audits() > 0;
         if self.paces.agreed(worker) > 0
             && self.windows.filling().any(is_drawn)
             && self.early_rate().is_some()
         {
-            self.pools.on_early_void();
+            self.pools.on_early_invalidation();
         }
-        let void = self.windows.void(worker);
+        let void = self.windows.invalidate(worker);
         for (id, window) in &void {
-            self.pools.on_void(*id, window);
+            self.pools.on_invalidated(*id, window);
         }
         void
     }
 
     /// Forgets the pace and the audits of a void window.
-    pub fn on_void(&mut self, window: WindowId) {
+    pub fn on_invalidated(&mut self, window: BatchId) {
         self.paces.on_closed(window);
         self.by_others.remove(&window);
         self.agreed.remove(&window);
@@ -788,14 +788,14 @@ impl Audits {
 
     /// How much a window that has ended counts among all windows. A window of a fast worker counts
     /// for less, because this worker fills many windows while others fill one.
-    pub fn weight(&self, id: WindowId, window: &Window, crew: &Crew) -> u64 {
+    pub fn weight(&self, id: BatchId, window: &AuditBatch, crew: &Crew) -> u64 {
         let pace = self.pace_of(id, &window.owner(), crew);
-        let full = self.plan.full_window(crew.workers.len(), crew.untouched);
+        let full = self.plan.full_batch(crew.workers.len(), crew.untouched);
         (Seen::weight(window.results().len(), full) as f64 / pace) as u64
     }
 
     /// How many times as fast as the average of the others a worker has filled a window.
-    fn pace_of(&self, window: WindowId, owner: &PeerId, crew: &Crew) -> f64 {
+    fn pace_of(&self, window: BatchId, owner: &PeerId, crew: &Crew) -> f64 {
         let target = self.plan.target().unwrap_or_default();
         let saboteurs = self.plan.census().among_workers(Ppm(target.saboteurs_ppm));
         self.paces.of(owner, window, &crew.workers, saboteurs)
@@ -804,7 +804,7 @@ impl Audits {
     /// How windows have ended so far. Windows that still fill count in part, by how full they are.
     /// Otherwise the windows of saboteurs would be overrepresented, because they end first.
     fn seen(&self, crew: &Crew) -> Seen {
-        let full = self.plan.full_window(crew.workers.len(), crew.untouched);
+        let full = self.plan.full_batch(crew.workers.len(), crew.untouched);
         let filling = self
             .windows
             .iter()
@@ -842,14 +842,14 @@ impl Audits {
     }
 
     /// Whether all results of a window had a second seat, and not all were audited.
-    fn relies_on_pairs(&self, id: WindowId) -> bool {
+    fn relies_on_pairs(&self, id: BatchId) -> bool {
         let window = self.windows.get(id);
         window.is_some_and(|window| window.audits() < window.results().len())
             && self.held_in(id).all(|held| held.beside.is_some())
     }
 
     /// An audit has agreed before the restart.
-    pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex, checkers: &[PeerId]) {
+    pub fn restore_agreed(&mut self, window: BatchId, task: TaskIndex, checkers: &[PeerId]) {
         self.windows.agree(window, task);
         self.set_checkers(window, task, checkers.to_vec());
         if let Some(owner) = self.owner(window) {
@@ -858,13 +858,13 @@ impl Audits {
     }
 
     /// Takes the windows that were drawn from before the restart.
-    pub fn take_restored(&mut self) -> BTreeSet<WindowId> {
+    pub fn take_restored(&mut self) -> BTreeSet<BatchId> {
         core::mem::take(&mut self.restored)
     }
 
     /// Forgets every result: the job has ended.
     pub fn clear(&mut self) {
-        self.windows = Windows::default();
+        self.windows = AuditBatches::default();
         self.paces = Paces::default();
         self.pools = Pools::default();
         self.cross_checks = CrossChecks::default();

@@ -10,7 +10,7 @@
 //! the pool fills, at a lower rate, and all of them count when it closes.
 
 use super::{
-    batches::{Window, WindowId, Windows},
+    batches::{AuditBatch, AuditBatches, BatchId},
     sizing::Ppb,
 };
 use alloc::{
@@ -31,7 +31,7 @@ const EARLY_RATE_MIN: f64 = 0.01;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// The pool's first window.
-    pub pool: WindowId,
+    pub pool: BatchId,
     /// Counted from 0.
     pub number: u8,
     /// Whether this is the last draw of the round. A round that a crash has cut short is no proof.
@@ -41,14 +41,14 @@ pub struct Round {
 /// Results of one window that a round has drawn.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
-    pub window: WindowId,
+    pub window: BatchId,
     pub tasks: Vec<TaskIndex>,
     pub round: Round,
 }
 
 #[derive(Debug, Default)]
 struct Pool {
-    windows: BTreeSet<WindowId>,
+    windows: BTreeSet<BatchId>,
     /// The results that count towards its tolerance.
     results: u32,
     round: u8,
@@ -57,12 +57,12 @@ struct Pool {
 }
 
 impl Pool {
-    fn is_audited(&self, windows: &Windows) -> bool {
+    fn is_audited(&self, windows: &AuditBatches) -> bool {
         let mut members = self.windows.iter().filter_map(|&id| windows.get(id));
-        members.all(Window::has_passed)
+        members.all(AuditBatch::has_passed)
     }
 
-    fn has_passed(&self, windows: &Windows) -> bool {
+    fn has_passed(&self, windows: &AuditBatches) -> bool {
         self.is_clean && self.is_audited(windows)
     }
 }
@@ -97,7 +97,7 @@ impl Lots {
 /// The pools of a job that are not final.
 #[derive(Debug, Default)]
 pub struct Pools {
-    pools: BTreeMap<WindowId, Pool>,
+    pools: BTreeMap<BatchId, Pool>,
     /// Results that have counted towards a tolerance and become void. As many later ones do not
     /// count, or a saboteur could try its luck on the same tasks again and again.
     spent: u32,
@@ -118,13 +118,13 @@ impl Pools {
     /// Draws from the newest results of a window that goes on filling.
     pub fn draw_early(
         &mut self,
-        windows: &mut Windows,
-        window: WindowId,
+        windows: &mut AuditBatches,
+        window: BatchId,
         rate: f64,
         below: impl FnMut(u32) -> u32,
     ) -> Vec<TaskIndex> {
         let lots = self.early.get_or_insert_with(|| Lots::new(below));
-        let fresh = windows.get(window).map(Window::fresh_results);
+        let fresh = windows.get(window).map(AuditBatch::fresh_results);
         let tasks = fresh.map_or_else(Vec::new, |fresh| lots.draw(fresh, rate));
         windows.restore_drawn(window, &tasks, false);
         tasks
@@ -134,7 +134,7 @@ impl Pools {
     ///
     /// All later pools begin with round 1, because the early rate has counted on their results.
     /// Otherwise saboteurs could try round 0 again and again.
-    pub fn on_early_void(&mut self) {
+    pub fn on_early_invalidation(&mut self) {
         self.has_failed_early = true;
         self.early = None;
     }
@@ -143,8 +143,8 @@ impl Pools {
     /// `hidden` wrong results have already passed audits by workers.
     pub fn close(
         &mut self,
-        windows: &mut Windows,
-        members: &[WindowId],
+        windows: &mut AuditBatches,
+        members: &[BatchId],
         error: Ppb,
         hidden: f64,
         below: impl FnMut(u32) -> u32,
@@ -162,7 +162,7 @@ impl Pools {
     /// Draws the next round of a pool whose audits are done, and have exposed a window.
     pub fn repeat(
         &mut self,
-        windows: &mut Windows,
+        windows: &mut AuditBatches,
         error: Ppb,
         below: impl FnMut(u32) -> u32,
     ) -> Vec<Draw> {
@@ -172,23 +172,26 @@ impl Pools {
             return Vec::new();
         };
         let number = pool.round.saturating_add(1);
-        let members: Vec<WindowId> = pool.windows.iter().copied().collect();
+        let members: Vec<BatchId> = pool.windows.iter().copied().collect();
         let rate = rate(tolerance(pool.results, error, number));
         self.draw(windows, id, number, &members, rate, Lots::new(below))
     }
 
     fn draw(
         &mut self,
-        windows: &mut Windows,
-        pool: WindowId,
+        windows: &mut AuditBatches,
+        pool: BatchId,
         number: u8,
-        members: &[WindowId],
+        members: &[BatchId],
         rate: f64,
         lots: Lots,
     ) -> Vec<Draw> {
         let mut draws = Vec::new();
         for &window in members {
-            let undrawn = windows.get(window).map(Window::undrawn).unwrap_or_default();
+            let undrawn = windows
+                .get(window)
+                .map(AuditBatch::undrawn)
+                .unwrap_or_default();
             let tasks = lots.draw(&undrawn, rate);
             windows.restore_drawn(window, &tasks, true);
             let round = Round {
@@ -207,7 +210,7 @@ impl Pools {
     }
 
     /// A round has drawn from a window, now or before the restart.
-    pub fn on_drawn(&mut self, windows: &Windows, window: WindowId, round: Round) {
+    pub fn on_drawn(&mut self, windows: &AuditBatches, window: BatchId, round: Round) {
         let pool = self.pools.entry(round.pool).or_default();
         pool.round = round.number;
         pool.is_clean = round.is_complete;
@@ -219,13 +222,13 @@ impl Pools {
     }
 
     /// Whether a window may not become final yet, whatever its own audits say.
-    pub fn holds_back(&self, windows: &Windows, window: WindowId) -> bool {
+    pub fn holds_back(&self, windows: &AuditBatches, window: BatchId) -> bool {
         let mut pools = self.pools.values();
         pools.any(|pool| pool.windows.contains(&window) && !pool.has_passed(windows))
     }
 
     /// Keeps the `candidates` that no pool holds back. Looks at each pool at most once.
-    pub fn retain_released(&self, windows: &Windows, candidates: &mut Vec<WindowId>) {
+    pub fn retain_released(&self, windows: &AuditBatches, candidates: &mut Vec<BatchId>) {
         for pool in self.pools.values() {
             if !candidates.is_empty() && !pool.has_passed(windows) {
                 candidates.retain(|id| !pool.windows.contains(id));
@@ -234,7 +237,7 @@ impl Pools {
     }
 
     /// A window has become void. Its pool, if it has one, needs another round.
-    pub fn on_void(&mut self, id: WindowId, window: &Window) {
+    pub fn on_invalidated(&mut self, id: BatchId, window: &AuditBatch) {
         if let Some(pool) = self
             .pools
             .values_mut()
@@ -252,7 +255,7 @@ impl Pools {
     }
 
     /// Forgets a window that has ended.
-    pub fn remove(&mut self, window: WindowId) {
+    pub fn remove(&mut self, window: BatchId) {
         self.pools.retain(|_, pool| {
             pool.windows.remove(&window);
             !pool.windows.is_empty()
@@ -282,7 +285,7 @@ fn rate(tolerance: f64) -> f64 {
     }
 }
 
-fn len(windows: &Windows, id: WindowId) -> u32 {
+fn len(windows: &AuditBatches, id: BatchId) -> u32 {
     windows.get(id).map_or(0, |window| window.results().len())
 }
 
@@ -305,7 +308,7 @@ mod tests {
 
     #[test]
     fn a_pool_holds_back_its_own_windows_until_all_of_them_have_passed() {
-        let mut windows = Windows::default();
+        let mut windows = AuditBatches::default();
         let all @ [first, second, outside] = [0, 1, 2].map(|name: u8| {
             let window = windows.of(PeerId([name; 32]));
             let task = TaskIndex::from(name);
@@ -329,14 +332,14 @@ mod tests {
     fn early_audits_count_for_the_pool_unless_one_has_exposed_a_window() {
         let error = Ppb(900_000);
         for (has_void, expected) in [(false, 350..450), (true, 850..960)] {
-            let mut windows = Windows::default();
+            let mut windows = AuditBatches::default();
             let mut pools = Pools::default();
             let id = windows.of(PeerId([1; 32]));
             assert!(windows.deliver(id, 0..1_000));
             let rate = pools.early_rate(1_200, error).unwrap();
             assert!(pools.draw_early(&mut windows, id, rate, |_| 1).len() > 300);
             if has_void {
-                pools.on_early_void();
+                pools.on_early_invalidation();
             }
             pools.close(&mut windows, &[id], error, 0.0, |_| 2);
             let audits = windows.get(id).unwrap().audits();

@@ -2,7 +2,7 @@
 
 use crate::compute::verification::{
     rule::Step,
-    task_state::{Audit, Ballot},
+    task_state::{Audit, TaskState},
 };
 use pocketmesh_types::Outcome;
 
@@ -39,7 +39,7 @@ impl Method {
 }
 
 /// The next step for the ballot of a check.
-pub(crate) fn step(ballot: &Ballot, audit: &Audit) -> Step {
+pub(crate) fn step(ballot: &TaskState, audit: &Audit) -> Step {
     let claimed = ballot.claims().map(|(_, _, outcome)| outcome).next();
     match (ballot.own(), claimed) {
         _ if audit.agreed => Step::Wait,
@@ -50,7 +50,7 @@ pub(crate) fn step(ballot: &Ballot, audit: &Audit) -> Step {
         }
         // Otherwise an auditor could make us run whole tasks, or bill output, at no risk.
         (_, Some(_)) => Step::RunHere,
-        _ if ballot.seats().is_empty() => Step::AddSeat,
+        _ if ballot.assignments().is_empty() => Step::Assign,
         _ => Step::Wait,
     }
 }

@@ -7,7 +7,7 @@ use super::{program_rules::Method, sampling::Auditing};
 use crate::{
     compute::{
         Check,
-        verification::task_state::{Audit, Ballot},
+        verification::task_state::{Audit, TaskState},
     },
     context::Context,
 };
@@ -67,7 +67,7 @@ impl Auditing<'_> {
     /// The task whose result waits for this check, and its audit.
     fn waiting_for(&self, check: TaskIndex) -> Option<(TaskIndex, Audit)> {
         let task = self.spec.checked_by(check)?;
-        let audit = self.tally.get(check).and_then(Ballot::as_check)?;
+        let audit = self.tally.get(check).and_then(TaskState::as_check)?;
         // After a void, another window may hold another result of the task.
         let is_held = self.audits.get(task)?.window == audit.window;
         (is_held && !audit.agreed).then_some((task, audit))

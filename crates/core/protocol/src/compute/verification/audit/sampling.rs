@@ -2,7 +2,7 @@
 //! of their windows. specs/protocol/verification.md §4.
 
 use super::{
-    batches::{Window, WindowId},
+    batches::{AuditBatch, BatchId},
     pending::{Agreement, Audits, Crew, Delivery, Draw},
     program_rules::Method,
 };
@@ -25,14 +25,14 @@ use crate::{
             },
             plan::aim,
             tally::Tally,
-            task_state::{Audit, Ballot, Stage},
+            task_state::{Audit, Stage, TaskState},
         },
     },
     context::Context,
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
-use pocketmesh_ledger::slices::Row;
+use pocketmesh_ledger::payment_batches::Row;
 use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, Regime, TaskIndex};
 use pocketmesh_wire::message::Claim;
 
@@ -81,7 +81,7 @@ impl Auditing<'_> {
     pub fn keep_claim(&mut self, context: &mut Context, id: ClaimId, claim: &Claim) {
         let is_open = |task: TaskIndex| {
             let held = self.audits.get(task);
-            let mut stated = self.tally.get(task).into_iter().flat_map(Ballot::claims);
+            let mut stated = self.tally.get(task).into_iter().flat_map(TaskState::claims);
             held.is_some_and(|held| held.claim == id) || stated.any(|(_, claim, _)| claim == id)
         };
         if claim.results.iter().any(|row| is_open(row.task))
@@ -95,7 +95,7 @@ impl Auditing<'_> {
 
     /// Puts a delivered result into its worker's window, and removes the seats that claimed it.
     /// `None` if the result is held already.
-    pub fn hold(&mut self, context: &mut Context, delivery: &Delivery) -> Option<WindowId> {
+    pub fn hold(&mut self, context: &mut Context, delivery: &Delivery) -> Option<BatchId> {
         let task = delivery.result.task;
         let outcome = delivery.result.outcome?;
         let agreeing = self.tally.get(task).map(|ballot| ballot.agreeing(&outcome));
@@ -110,10 +110,10 @@ impl Auditing<'_> {
             .settlement
             .on_delivered(&held.lease, held.window.0, row);
         if let Some((lease, worker)) = beside {
-            let window = self.audits.window_of(worker);
+            let window = self.audits.batch_of(worker);
             context.settlement.on_delivered(&lease, window.0, row);
         }
-        for lease in held.seats() {
+        for lease in held.assignments() {
             self.roster.leave(task, [lease]);
             self.tally.leave(task, &lease);
         }
@@ -184,7 +184,7 @@ impl Auditing<'_> {
     }
 
     /// The windows to draw from, and whether each closes with this draw.
-    fn due(&self, context: &Context, supply: Supply) -> Vec<(WindowId, bool)> {
+    fn due(&self, context: &Context, supply: Supply) -> Vec<(BatchId, bool)> {
         let plan = self.audits.plan();
         let is_pooled = self.audits.is_pooled();
         let workers = self.roster.strangers();
@@ -192,9 +192,10 @@ impl Auditing<'_> {
         let full = if plan.checks_all() || supply == Supply::Over {
             1
         } else if is_pooled {
-            plan.window(u32::try_from(workers).unwrap_or(u32::MAX)).most
+            plan.batch_size(u32::try_from(workers).unwrap_or(u32::MAX))
+                .most
         } else {
-            plan.full_window(workers, self.tasks.untouched())
+            plan.full_batch(workers, self.tasks.untouched())
         };
         let mut leases = self.roster.live();
         let is_handed_out = supply == Supply::HandedOut
@@ -223,7 +224,7 @@ impl Auditing<'_> {
         let leases = self.roster.live();
         leases
             .filter(|(_, granted)| granted.worker() == *worker)
-            .flat_map(|(_, granted)| granted.seats())
+            .flat_map(|(_, granted)| granted.assignments())
             .filter(|&&task| self.spec.checked_by(task).is_none())
             .all(|&task| self.audits.get(task).is_some() || self.tasks.is_final(task))
     }
@@ -239,7 +240,7 @@ impl Auditing<'_> {
     pub fn begin(
         &mut self,
         context: &mut Context,
-        window: WindowId,
+        window: BatchId,
         is_own: bool,
     ) -> Vec<TaskIndex> {
         // The pool may have closed while an earlier draw for workers was being stored.
@@ -278,7 +279,7 @@ impl Auditing<'_> {
         tasks
     }
 
-    fn is_audited(&self, task: TaskIndex, window: WindowId) -> bool {
+    fn is_audited(&self, task: TaskIndex, window: BatchId) -> bool {
         let audit_of = |number| self.tally.get(number)?.audit();
         let check = self.spec.check_of(task).and_then(audit_of);
         let checkers = self.audits.cross_checks().checkers(window, task);
@@ -300,7 +301,7 @@ impl Auditing<'_> {
             // The auditor has finished the task. It must not get fewer tasks because this result
             // waits for its window.
             if let Some(granted) = self.roster.get_mut(&lease) {
-                granted.close_seat(task);
+                granted.close_assignment(task);
             }
             context.settlement.on_accepted(&lease, row);
         }
@@ -323,7 +324,7 @@ impl Auditing<'_> {
     }
 
     /// Takes the windows whose audits have all agreed.
-    pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+    pub fn take_passed(&mut self) -> Vec<(BatchId, AuditBatch)> {
         self.audits.take_passed()
     }
 
@@ -334,25 +335,25 @@ impl Auditing<'_> {
 
     /// Voids all results of a worker that are not final, because a claim of it was refuted or it
     /// broke the protocol. Returns their tasks, which other workers must repeat.
-    pub fn void(&mut self, context: &mut Context, worker: &PeerId) -> Vec<TaskIndex> {
-        context.settlement.on_void(self.job, *worker);
+    pub fn invalidate(&mut self, context: &mut Context, worker: &PeerId) -> Vec<TaskIndex> {
+        context.settlement.on_invalidated(self.job, *worker);
         let crew = crew(context, self.roster, self.tasks);
         let mut tasks = Vec::new();
-        for (id, window) in self.audits.void(worker) {
+        for (id, window) in self.audits.invalidate(worker) {
             let weight = self.audits.weight(id, &window, &crew);
-            self.audits.on_void(id);
+            self.audits.on_invalidated(id);
             if window.results().is_empty() {
                 continue;
             }
             self.counts.voided_windows += 1;
-            context.reputation.window_ended(*worker, true, weight);
+            context.reputation.batch_ended(*worker, true, weight);
             for task in window.results().iter() {
                 let Some(held) = self.audits.take(task) else {
                     continue;
                 };
                 self.counts.dropped += 1;
                 if let Some(granted) = self.roster.get_mut(&held.lease) {
-                    granted.add_voided();
+                    granted.add_invalidated();
                 }
                 tasks.push(task);
             }
@@ -371,9 +372,9 @@ impl Auditing<'_> {
         }
         leases.retain(|lease| {
             self.roster.get(lease).is_some_and(|granted| {
-                let prefix = granted.holder().prefix;
+                let prefix = granted.lessee().prefix;
                 self.roster
-                    .is_banned(&granted.worker(), prefix, self.tally.seats())
+                    .is_banned(&granted.worker(), prefix, self.tally.replicas())
             })
         });
         leases
@@ -387,7 +388,7 @@ impl Auditing<'_> {
         let Some(usual) = self.roster.slow() else {
             return;
         };
-        let tasks = self.tally.ballots().keys().copied();
+        let tasks = self.tally.task_states().keys().copied();
         let late = tasks.filter(|&task| self.late_auditor(context.now, task, usual).is_some());
         let room = OWN_AUDITS_MAX.saturating_sub(self.own_runs.waiting());
         for task in late.take(room).collect::<Vec<_>>() {
@@ -414,7 +415,7 @@ impl Auditing<'_> {
                 let own = granted.usual().unwrap_or_default();
                 let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
                 // A window that closes early brings many audits at once, and most wait their turn.
-                let seat = self.tally.seat(task, lease);
+                let seat = self.tally.assignment(task, lease);
                 let turn = seat.map_or(granted.last_done(), |seat| seat.assigned);
                 now.since(turn.max(audit.since)) > patience
             })
@@ -457,7 +458,7 @@ pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
     let workers: BTreeSet<PeerId> = strangers.map(|(_, granted)| granted.worker()).collect();
     Crew {
         workers: workers.into_iter().collect(),
-        seen: context.reputation.windows(),
+        seen: context.reputation.batch_counts(),
         untouched: tasks.untouched(),
     }
 }
@@ -465,11 +466,11 @@ pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
 /// The workers that can be drawn for audits now.
 pub fn candidates(context: &Context, roster: &Roster, audits: &Audits) -> Candidates {
     let target = audits.plan().target().unwrap_or_default();
-    roster.candidates(aim(context.reputation.windows(), target).saboteurs)
+    roster.candidates(aim(context.reputation.batch_counts(), target).saboteurs)
 }
 
 /// Who of these can check the results of a window.
-pub fn odds_for(window: WindowId, able: &Candidates, roster: &Roster, audits: &Audits) -> Odds {
+pub fn odds_for(window: BatchId, able: &Candidates, roster: &Roster, audits: &Audits) -> Odds {
     let owner = audits.first_in(window).map(|held| held.lease);
     let group = owner
         .and_then(|it| roster.get(&it))

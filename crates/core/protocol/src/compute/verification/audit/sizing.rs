@@ -159,7 +159,7 @@ pub fn replicas_bound(replicas: u8, n: u32, k: u32, saboteurs: Ppm, by: AuditedB
     // Windows differ, so the count is rounded up. The promised error is never above that of the
     // vote alone.
     let most = libm::ceil(f64::from(n) * others) as u32;
-    let worst = Worst::new(n, k.min(n), f, by).with_seats(replicas.max(1));
+    let worst = Worst::new(n, k.min(n), f, by).with_replicas(replicas.max(1));
     worst.find(most.clamp(1.min(n), n)).1.min(f * others)
 }
 

@@ -10,7 +10,7 @@ use crate::{
         },
         pay::budget::Budget,
         verification::audit::{
-            batches::{Window, WindowId},
+            batches::{AuditBatch, BatchId},
             pending::{Audits, Draw},
             sampling::{Supply, candidates, odds_for},
         },
@@ -50,7 +50,7 @@ impl CrossChecking<'_> {
             .begun()
             .filter(|(_, it)| self.is_due(it, supply));
         let outdated = self.audits.cross_checks().outdated();
-        let windows: Vec<WindowId> = outdated.chain(due.map(|(id, _)| id)).collect();
+        let windows: Vec<BatchId> = outdated.chain(due.map(|(id, _)| id)).collect();
         if windows.is_empty() {
             return Vec::new();
         }
@@ -74,7 +74,7 @@ impl CrossChecking<'_> {
         windows.into_iter().map(draw).collect()
     }
 
-    fn is_due(&self, window: &Window, supply: Supply) -> bool {
+    fn is_due(&self, window: &AuditBatch, supply: Supply) -> bool {
         let owner = window.owner();
         let results = window.results().len();
         let gets_more = |granted: &GrantedLease| {
@@ -108,7 +108,7 @@ impl CrossChecking<'_> {
         let tasks = (self.tasks.left() as usize).saturating_sub(held.len());
         let rate = self
             .audits
-            .rate(context.reputation.windows(), self.tasks.left());
+            .rate(context.reputation.batch_counts(), self.tasks.left());
         let checks = libm::ceil(rate.by_workers() * held.len() as f64) as usize;
         let runs = tasks + tasks / TASKS_PER_RESERVE + checks;
         // A task is given out only while the budget covers its limits.
@@ -124,7 +124,7 @@ impl CrossChecking<'_> {
 fn may_check_itself(
     audits: &Audits,
     roster: &Roster,
-    window: WindowId,
+    window: BatchId,
     level: Level,
     odds: Odds,
 ) -> bool {

@@ -8,7 +8,7 @@
 //! This module says how many workers check a result. Its caller draws these workers.
 
 use crate::compute::verification::audit::{
-    batches::{WindowId, Windows},
+    batches::{AuditBatches, BatchId},
     sizing::{Ppb, Ppm},
 };
 use alloc::{
@@ -191,9 +191,9 @@ struct Closed {
 #[derive(Debug, Default)]
 pub struct CrossChecks {
     level: Option<Level>,
-    order: VecDeque<WindowId>,
-    closed: BTreeMap<WindowId, Closed>,
-    by_owner: BTreeMap<PeerId, BTreeSet<WindowId>>,
+    order: VecDeque<BatchId>,
+    closed: BTreeMap<BatchId, Closed>,
+    by_owner: BTreeMap<PeerId, BTreeSet<BatchId>>,
     /// The workers all of whose results the requester runs.
     rerun: BTreeSet<PeerId>,
 }
@@ -209,8 +209,8 @@ impl CrossChecks {
     /// nobody could predict.
     pub fn draw(
         &mut self,
-        windows: &mut Windows,
-        id: WindowId,
+        windows: &mut AuditBatches,
+        id: BatchId,
         (level, tolerance): (Level, Tolerance),
         odds: Odds,
         mut below: impl FnMut(u32) -> u32,
@@ -248,11 +248,11 @@ impl CrossChecks {
     }
 
     /// A window was drawn from before the restart.
-    pub fn restore(&mut self, id: WindowId, owner: PeerId, level: Level) {
+    pub fn restore(&mut self, id: BatchId, owner: PeerId, level: Level) {
         self.enter(id, owner, level);
     }
 
-    fn enter(&mut self, id: WindowId, owner: PeerId, level: Level) -> &mut Closed {
+    fn enter(&mut self, id: BatchId, owner: PeerId, level: Level) -> &mut Closed {
         self.level = Some(level);
         if self.by_owner.entry(owner).or_default().insert(id) {
             self.order.push_back(id);
@@ -267,22 +267,22 @@ impl CrossChecks {
     }
 
     /// Who has to confirm a result. `None` if it was not drawn.
-    pub fn checkers(&self, window: WindowId, task: TaskIndex) -> Option<Checkers> {
+    pub fn checkers(&self, window: BatchId, task: TaskIndex) -> Option<Checkers> {
         self.closed.get(&window)?.results.get(&task).copied()
     }
 
     /// Whether a window has closed to be cross-checked.
-    pub fn contains(&self, window: WindowId) -> bool {
+    pub fn contains(&self, window: BatchId) -> bool {
         self.closed.contains_key(&window)
     }
 
     /// Those windows of one worker.
-    pub fn of(&self, owner: &PeerId) -> impl Iterator<Item = WindowId> {
+    pub fn of(&self, owner: &PeerId) -> impl Iterator<Item = BatchId> {
         self.by_owner.get(owner).into_iter().flatten().copied()
     }
 
     /// The windows whose last draw was before the last void.
-    pub fn outdated(&self) -> impl Iterator<Item = WindowId> {
+    pub fn outdated(&self) -> impl Iterator<Item = BatchId> {
         let closed = self.closed.iter();
         closed.filter_map(|(&id, closed)| (!self.is_current(closed)).then_some(id))
     }
@@ -292,7 +292,7 @@ impl CrossChecks {
     }
 
     /// The windows that may become final: those before the first that has not passed.
-    pub fn released(&self, has_passed: impl Fn(WindowId) -> bool) -> Vec<WindowId> {
+    pub fn released(&self, has_passed: impl Fn(BatchId) -> bool) -> Vec<BatchId> {
         let order = self.order.iter().copied();
         order
             .take_while(|id| self.is_current(&self.closed[id]) && has_passed(*id))
@@ -300,7 +300,7 @@ impl CrossChecks {
     }
 
     /// Forgets a window that has ended.
-    pub fn remove(&mut self, window: WindowId, owner: &PeerId) {
+    pub fn remove(&mut self, window: BatchId, owner: &PeerId) {
         if self.closed.remove(&window).is_none() {
             return;
         }
@@ -324,7 +324,7 @@ impl CrossChecks {
 
     /// All windows of a worker are void. The reason does not matter: a liar that sees a bad draw
     /// could otherwise break the protocol, and try again under a new key.
-    pub fn on_void(&mut self, owner: &PeerId) {
+    pub fn on_invalidated(&mut self, owner: &PeerId) {
         let windows = self.by_owner.remove(owner).unwrap_or_default();
         if let Some(&first) = windows.first()
             && !self.rerun.contains(owner)
@@ -337,7 +337,7 @@ impl CrossChecks {
     }
 
     /// A result has left a window without passing its checks.
-    pub fn on_dropped(&mut self, window: WindowId) {
+    pub fn on_dropped(&mut self, window: BatchId) {
         if self.contains(window)
             && let Some(level) = &mut self.level
         {

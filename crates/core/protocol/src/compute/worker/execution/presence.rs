@@ -66,7 +66,7 @@ impl Execution {
     /// A requester has reconnected. We tell it which leases we hold, and resend the claims that it
     /// may have missed.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        let Some(leases) = self.leases.reports(self.sharing.slots()).remove(&peer) else {
+        let Some(leases) = self.leases.reports(self.scheduler.slots()).remove(&peer) else {
             return;
         };
         let ids: Vec<LeaseId> = leases.iter().map(|report| report.lease).collect();
@@ -179,7 +179,7 @@ impl Execution {
         for id in earning::unpaid_too_long(context, self.leases.iter()) {
             self.give_up(context, id, DeclineReason::NoCredit);
         }
-        for (requester, leases) in self.leases.reports(self.sharing.slots()) {
+        for (requester, leases) in self.leases.reports(self.scheduler.slots()) {
             if context.mesh.is_compatible(&requester) {
                 self.report_native(context, requester);
                 context.send(requester, Heartbeat { leases });
@@ -206,10 +206,10 @@ impl Execution {
             lease.terms().requester() == requester && lease.terms().job().is_native()
         };
         for (&id, lease) in self.leases.iter().filter(|(_, lease)| is_its(lease)) {
-            self.sharing.count(context.now);
+            self.scheduler.count(context.now);
             let backlog = lease.backlog();
             let under_way = backlog.tasks().into_iter().map(|task| {
-                let ran = self.sharing.slots().time_of(id, task);
+                let ran = self.scheduler.slots().time_of(id, task);
                 backlog.report(task, ran.unwrap_or(Duration::ZERO))
             });
             let finished = lease.results().undelivered_tasks().map(|task| HeldTask {
@@ -230,7 +230,7 @@ impl Execution {
 
     /// A run has saved a checkpoint, which its requester should fetch.
     pub fn on_checkpoint(&mut self, context: &mut Context, run: RunId, files: Output, bytes: u64) {
-        self.sharing.count(context.now);
+        self.scheduler.count(context.now);
         if let Some(given) = self.run(run).cloned()
             && let Some(lease) = self.leases.get_mut(&given.lease)
         {
@@ -249,7 +249,7 @@ impl Execution {
         };
         let not_begun = lease.backlog().not_begun();
         self.return_tasks(context, id, not_begun, ReturnReason::Stopping);
-        for run in self.sharing.slots().of_lease(id) {
+        for run in self.scheduler.slots().of_lease(id) {
             context.emit(compute::Effect::Terminate(run));
         }
     }
@@ -264,7 +264,7 @@ impl Execution {
         };
         let tasks = BTreeSet::from_iter(recall.tasks);
         lease.recall(&tasks);
-        self.sharing
+        self.scheduler
             .cancel(context, |run| run.lease == id && tasks.contains(&run.task));
         self.leave_if_done(context, id);
         self.start_runs(context);

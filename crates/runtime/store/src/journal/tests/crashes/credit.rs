@@ -6,7 +6,7 @@ use crate::journal::{BoxError, Condense, Records};
 use pocketmesh_ledger::{
     Accounts, Entry, Record,
     accounts::Standing,
-    lanes::Lane,
+    channels::Channel,
     record::{Content, Opened, Payment},
 };
 use pocketmesh_types::{
@@ -67,8 +67,8 @@ pub fn fold(accounts: &mut Accounts, payload: &[u8]) -> Result<(), String> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Balance {
     standing: Standing,
-    given: (Lane, Credits),
-    received: Lane,
+    given: (Channel, Credits),
+    received: Channel,
 }
 
 /// The visible state of all accounts.

@@ -37,7 +37,7 @@ impl Worst {
     }
 
     /// For tasks whose seats must all agree.
-    pub(super) fn with_seats(self, seats: u8) -> Self {
+    pub(super) fn with_replicas(self, seats: u8) -> Self {
         Self { seats, ..self }
     }
 

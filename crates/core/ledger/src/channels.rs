@@ -9,7 +9,7 @@ use pocketmesh_types::{Credits, Hash, ReceiptId, Voucher, merkle::Frontier};
 
 /// The state of one lane after its newest voucher. Its size does not grow with the lane.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Lane {
+pub struct Channel {
     cumulative: Credits,
     receipts: Frontier,
     /// The root of the newest voucher, if the first receipts of the lane were forgotten.
@@ -20,7 +20,7 @@ pub struct Lane {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// It is the next one. Holds the lane after it, and the amount that it adds.
-    Next(Lane, Credits),
+    Next(Channel, Credits),
     /// It repeats the newest one.
     Same,
 }
@@ -50,7 +50,7 @@ pub enum Broken {
     NoReceipts,
 }
 
-impl Lane {
+impl Channel {
     /// Restores a lane from a checkpoint. The frontier may lack receipts that were forgotten; see
     /// [`resumed_at`](Self::resumed_at).
     pub fn of(cumulative: Credits, receipts: Frontier, resumed_at: Option<Hash>) -> Self {

@@ -8,7 +8,7 @@ use alloc::{
 use pocketmesh_types::{Credits, Fuel, Hash, RangeSet, Tariff, TaskIndex, Work, limits, merkle};
 
 /// Numbers the windows of one worker, in order.
-pub type WindowId = u32;
+pub type AuditBatchId = u32;
 
 /// Open windows of one lease. The first must become final before later ones are paid.
 const WINDOWS_MAX: usize = 64;
@@ -24,7 +24,7 @@ const WINDOWS_MAX: usize = 64;
 /// - [`defer`](Self::defer): its window is unknown. It is due when the job has ended.
 ///
 /// [`next_due`](Self::next_due) returns one slice after another until nothing more is due. A
-/// returned slice counts as paid. If a claim of the worker is refuted, [`on_void`](Self::on_void)
+/// returned slice counts as paid. If a claim of the worker is refuted, [`on_invalidated`](Self::on_invalidated)
 /// forfeits all results that are neither final nor paid.
 #[derive(Debug, Clone)]
 pub struct Payer {
@@ -36,7 +36,7 @@ pub struct Payer {
     deferred: BTreeMap<TaskIndex, Row>,
     due: Due,
     /// Windows with unpaid results or without a final verdict, oldest first.
-    windows: VecDeque<Window>,
+    windows: VecDeque<AuditBatch>,
     /// The value of all unpaid results.
     owed: Credits,
     /// The most that one result has taken so far.
@@ -63,8 +63,8 @@ impl Due {
 }
 
 #[derive(Debug, Clone)]
-struct Window {
-    id: WindowId,
+struct AuditBatch {
+    id: AuditBatchId,
     /// Delivered and not paid, in order of delivery, each with the number of its draw.
     unpaid: VecDeque<(u32, Row)>,
     due: Due,
@@ -80,9 +80,9 @@ struct Window {
 
 /// Results that one receipt pays, in order of their tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slice {
+pub struct PaymentBatch {
     /// `None` if the results were final when they arrived.
-    pub window: Option<WindowId>,
+    pub window: Option<AuditBatchId>,
     /// Half-open ranges, in order.
     pub tasks: Vec<(TaskIndex, TaskIndex)>,
     /// The fuel of all its tasks.
@@ -132,10 +132,10 @@ impl Payer {
 
     /// Opens `window`, if it is newer than all others. Until it is final it holds back later
     /// windows, even if none of its results is owed.
-    pub fn open(&mut self, window: WindowId) {
+    pub fn open(&mut self, window: AuditBatchId) {
         let is_next = self.windows.back().is_none_or(|newest| newest.id < window);
         if is_next && self.windows.len() < WINDOWS_MAX {
-            self.windows.push_back(Window::new(window));
+            self.windows.push_back(AuditBatch::new(window));
         }
     }
 
@@ -143,7 +143,7 @@ impl Payer {
     /// result may still turn out to be wrong.
     ///
     /// Returns whether it was taken. A task is taken once, and a closed or final window takes none.
-    pub fn deliver(&mut self, window: WindowId, row: Row) -> bool {
+    pub fn deliver(&mut self, window: AuditBatchId, row: Row) -> bool {
         if !row.is_possible() || self.has(row.task) {
             return false;
         }
@@ -178,7 +178,7 @@ impl Payer {
     /// results.
     pub fn on_drawn(
         &mut self,
-        window: WindowId,
+        window: AuditBatchId,
         audits: impl IntoIterator<Item = TaskIndex>,
         is_closed: bool,
     ) {
@@ -195,7 +195,7 @@ impl Payer {
     }
 
     /// Records that the audit of `task` agreed with the worker's result.
-    pub fn on_agreed(&mut self, window: WindowId, task: TaskIndex) {
+    pub fn on_agreed(&mut self, window: AuditBatchId, task: TaskIndex) {
         if let Some(window) = self.find(window) {
             window.open.retain(|_, audits| {
                 audits.remove(&task);
@@ -205,7 +205,7 @@ impl Payer {
     }
 
     /// Records that a window is final. All its results are due.
-    pub fn on_final(&mut self, window: WindowId) {
+    pub fn on_final(&mut self, window: AuditBatchId) {
         if let Some(window) = self.find(window) {
             window.is_final = true;
         }
@@ -230,7 +230,7 @@ impl Payer {
 
     /// Forfeits all results that are neither final nor paid, because one of the worker's claims was
     /// refuted. Returns them.
-    pub fn on_void(&mut self) -> Vec<Row> {
+    pub fn on_invalidated(&mut self) -> Vec<Row> {
         let (kept, void): (VecDeque<_>, VecDeque<_>) =
             self.windows.drain(..).partition(|window| window.is_final);
         self.windows = kept;
@@ -270,13 +270,13 @@ impl Payer {
     ///
     /// Of the windows that are not final, only the oldest is paid. So at most one window of paid
     /// results can still turn out void.
-    pub fn next_due(&mut self) -> Option<Slice> {
-        self.next_due_until(WindowId::MAX)
+    pub fn next_due(&mut self) -> Option<PaymentBatch> {
+        self.next_due_until(AuditBatchId::MAX)
     }
 
     /// Like [`next_due`](Self::next_due), but pays no window after `last` unless it is final: the
     /// worker has an older open window under another lease.
-    pub fn next_due_until(&mut self, last: WindowId) -> Option<Slice> {
+    pub fn next_due_until(&mut self, last: AuditBatchId) -> Option<PaymentBatch> {
         let is_due = self.is_flushing || self.accepted.len() >= self.batch();
         let count = self.due.take(self.accepted.len(), is_due, self.terms);
         if count > 0 {
@@ -291,14 +291,14 @@ impl Payer {
     }
 
     /// The oldest window that is not final.
-    pub fn oldest_open(&self) -> Option<WindowId> {
+    pub fn oldest_open(&self) -> Option<AuditBatchId> {
         self.windows
             .iter()
             .find(|window| !window.is_final)
             .map(|window| window.id)
     }
 
-    fn next_of_window(&mut self, last: WindowId) -> Option<Slice> {
+    fn next_of_window(&mut self, last: AuditBatchId) -> Option<PaymentBatch> {
         let batch = self.batch();
         let window = self
             .windows
@@ -358,7 +358,7 @@ impl Payer {
         self.windows.is_empty() && self.accepted.is_empty() && self.deferred.is_empty()
     }
 
-    fn find(&mut self, id: WindowId) -> Option<&mut Window> {
+    fn find(&mut self, id: AuditBatchId) -> Option<&mut AuditBatch> {
         self.windows.iter_mut().find(|window| window.id == id)
     }
 
@@ -373,8 +373,8 @@ impl Payer {
     }
 }
 
-impl Window {
-    fn new(id: WindowId) -> Self {
+impl AuditBatch {
+    fn new(id: AuditBatchId) -> Self {
         Self {
             id,
             unpaid: VecDeque::new(),
@@ -387,7 +387,7 @@ impl Window {
         }
     }
 
-    fn takes(&self, id: WindowId) -> bool {
+    fn takes(&self, id: AuditBatchId) -> bool {
         self.id == id
             && !self.is_closed
             && !self.is_final
@@ -406,7 +406,7 @@ impl Window {
     }
 }
 
-fn slice_of(window: Option<WindowId>, mut rows: Vec<Row>) -> Slice {
+fn slice_of(window: Option<AuditBatchId>, mut rows: Vec<Row>) -> PaymentBatch {
     rows.sort_unstable_by_key(|row| row.task);
     let fuel = Fuel(rows.iter().map(|row| row.fuel.0).sum());
     let bytes = rows.iter().map(|row| row.bytes).sum();
@@ -417,7 +417,7 @@ fn slice_of(window: Option<WindowId>, mut rows: Vec<Row>) -> Slice {
         .ranges()
         .collect();
     let results = merkle::results_root(rows.iter().map(|row| (row.task, row.digest)));
-    Slice {
+    PaymentBatch {
         window,
         tasks,
         fuel,

@@ -12,7 +12,7 @@ mod earner;
 mod payer;
 
 pub use earner::{Dispute, Earner};
-pub use payer::{Payer, Slice, WindowId};
+pub use payer::{AuditBatchId, Payer, PaymentBatch};
 
 use pocketmesh_types::{Fuel, Hash, Outcome, TaskIndex, Work, limits};
 

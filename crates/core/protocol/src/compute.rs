@@ -14,6 +14,7 @@
 //! [`lifecycle`]. Their folders have two kinds of types. *Machines* hold a job's state, in private
 //! fields. *Parts* decide: a part borrows some of the machines for one step, and returns what the
 //! job has to do next. The job owns the machines, lends them, and calls the parts in order.
+//! Where sandboxed and native jobs differ, their [`strategy`] decides.
 //!
 //! [`State`] joins the requester and the worker. Whatever one of them has to tell the other passes
 //! through this file.
@@ -30,6 +31,7 @@ pub mod options;
 pub mod pay;
 mod record;
 pub mod status;
+pub mod strategy;
 mod timer;
 pub mod verification;
 pub mod worker;

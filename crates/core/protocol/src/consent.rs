@@ -1,7 +1,11 @@
 //! What the owner has granted to other peers, and which of them run our native tasks.
 //! specs/protocol/native.md §1, specs/protocol/trust.md.
 
-use crate::{compute::Effect, context::Context, fleet::Fleet};
+use crate::{
+    compute::{Effect, strategy::Strategy},
+    context::Context,
+    fleet::Fleet,
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     string::String,
@@ -102,7 +106,7 @@ impl Consent {
 
     /// Whether this device may run the tasks of a job, as far as consent matters.
     pub fn covers(&self, requester: &PeerId, job: &JobSpec) -> bool {
-        !job.is_native() || self.allows(requester) || self.lends_to(requester)
+        !Strategy::of(job).needs_consent || self.allows(requester) || self.lends_to(requester)
     }
 
     pub(crate) fn set_named(&mut self, named: BTreeSet<PeerId>) {

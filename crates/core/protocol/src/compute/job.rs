@@ -34,6 +34,7 @@ use super::{
     options::{Inputs, JobOptions, Placement},
     pay::{budget::Budget, finals::Finals},
     status::{Counts, Summary},
+    strategy::Strategy,
     verification::{
         audit::{
             batches::BatchId,
@@ -73,6 +74,7 @@ const SWEEP_ALONE: Duration = Duration::from_secs(10);
 pub struct Job {
     id: JobId,
     spec: JobSpec,
+    strategy: Strategy,
     life: Life,
     counts: Counts,
     /// From the journal, if the job has ended.
@@ -114,6 +116,7 @@ impl Job {
             .with_answer_risk(options.answer_risk);
         Self {
             id,
+            strategy: Strategy::of(&spec),
             life: Life::new(submitted_at, options.deadline),
             counts: Counts::default(),
             summary: None,
@@ -279,7 +282,7 @@ impl Job {
     fn watching(&mut self) -> Watching<'_> {
         Watching {
             job: self.id,
-            may_wait: !self.spec.is_native() && self.life.course() == Some(Course::Onward),
+            may_wait: !self.strategy.is_resumable && self.life.course() == Some(Course::Onward),
             absence: &mut self.absence,
             roster: &self.roster,
         }
@@ -288,7 +291,7 @@ impl Job {
     fn steering(&mut self) -> Steering<'_> {
         Steering {
             job: self.id,
-            is_native: self.spec.is_native(),
+            strategy: self.strategy,
             attempts: &self.attempts,
             audits: &self.audits,
             budget: &mut self.budget,
@@ -324,7 +327,7 @@ impl Job {
             let at = context.now + left;
             context.timers.set(Timer::Deadline(self.id), at);
         }
-        if self.spec.is_native() && self.life.is_restored() {
+        if self.strategy.is_resumable && self.life.is_restored() {
             self.life.wait_until(context.now + REPORTS_WITHIN);
         }
         self.attempts.on_turn(context.now);
@@ -360,7 +363,7 @@ impl Job {
     pub fn wind_up(&mut self, context: &mut Context, end: End) {
         if self.steering().wind_up(end) {
             self.steer(context, Course::Ending(end), None);
-            if self.spec.is_native() {
+            if self.strategy.stops_gracefully {
                 for lease in self.roster.live_ids() {
                     self.stop_worker(context, lease);
                 }
@@ -684,7 +687,7 @@ impl Job {
         self.watch_upload(context);
         for lease in self.roster.live_ids() {
             match self.dismissing().fault(context, &lease) {
-                Some(Fault::Gone | Fault::Silent) if self.spec.is_native() => {
+                Some(Fault::Gone | Fault::Silent) if self.strategy.is_resumable => {
                     self.miss(context, lease)
                 }
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
@@ -700,7 +703,7 @@ impl Job {
             }
         }
         self.roster.end_rests(context.now);
-        if self.spec.is_native() {
+        if self.strategy.uses_queue {
             self.review_native(context);
         }
         self.reconsider_size(context);

@@ -141,7 +141,7 @@ impl Jobs {
 
     /// Whether a native job waits for this list, as an output or as a checkpoint.
     pub fn awaits_folder(&self, item: &Item) -> bool {
-        let mut native = self.table.open().filter(|job| job.spec().is_native());
+        let mut native = self.table.open().filter(|job| job.strategy().is_resumable);
         native.any(|job| {
             job.outputs().awaits(item) || job.checkpoints().awaited().any(|it| it == *item)
         })
@@ -227,7 +227,7 @@ impl Jobs {
     fn terminate_runs(&self, context: &mut Context, id: JobId) {
         if self
             .get(&id)
-            .is_some_and(|job| job.spec().is_native() && job.is_ending())
+            .is_some_and(|job| job.strategy().stops_gracefully && job.is_ending())
         {
             for (&run, _) in self.runs.iter().filter(|(_, (job, _))| *job == id) {
                 context.emit(Effect::Terminate(run));
@@ -393,7 +393,8 @@ impl Jobs {
     ) {
         // The worker's next report may bring a native lease back.
         let job = self.get(&claim.job).filter(|job| job.is_running());
-        if job.is_some_and(|job| job.spec().is_native() && !job.roster().is_live(&claim.lease)) {
+        if job.is_some_and(|job| job.strategy().is_resumable && !job.roster().is_live(&claim.lease))
+        {
             return;
         }
         self.with_lease(context, from, claim.lease, |job, context| {
@@ -668,7 +669,7 @@ impl Jobs {
         self.table.change_open(context, |job, context| {
             let view = JobView::of(job);
             let id = view.id();
-            let is_native = view.spec().is_native();
+            let needs_consent = view.strategy().needs_consent;
             if !context.consent.covers(&context.config.me, view.spec()) {
                 let mut cancelled = Vec::new();
                 for (run, (_, task)) in self.runs.extract_if(.., |_, (of, _)| *of == id) {
@@ -677,7 +678,7 @@ impl Jobs {
                 }
                 job.assigning().leave_all(context, cancelled);
             }
-            is_native
+            needs_consent
         });
     }
 

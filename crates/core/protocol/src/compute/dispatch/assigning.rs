@@ -16,6 +16,7 @@ use crate::{
         Course, Effect,
         market::{sources::Sources, standing},
         pay::budget::{self, Budget},
+        strategy::Strategy,
         verification::{
             audit::{
                 pending::{Audits, Held},
@@ -91,7 +92,7 @@ impl Assigning<'_> {
 
     /// Gives one worker the tasks that it has room for. Native ones wait for their queue.
     pub fn fill(&mut self, context: &mut Context, lease: LeaseId) {
-        if self.spec.is_native() {
+        if Strategy::of(self.spec).uses_queue {
             return;
         }
         let mut tasks = Vec::new();
@@ -228,7 +229,8 @@ impl Assigning<'_> {
     /// The time after which a task gets a second seat. A native task never does: it may have side
     /// effects, and two runs may differ.
     pub(crate) fn slow(&self) -> Option<Duration> {
-        self.roster.slow().filter(|_| !self.spec.is_native())
+        let may_hedge = Strategy::of(self.spec).is_repeatable;
+        self.roster.slow().filter(|_| may_hedge)
     }
 
     /// Hedges against slow workers: gives tasks that run longer than most to a second worker that

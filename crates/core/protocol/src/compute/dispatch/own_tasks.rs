@@ -11,6 +11,7 @@ use crate::{
         Effect, Event, Run, RunId,
         effect::Start,
         pay::budget::Spending,
+        strategy::Strategy,
         verification::task_state::{Assignment, Stage, TaskState},
         worker::queue_depth::QUEUED_MAX,
     },
@@ -37,7 +38,7 @@ impl Assigning<'_> {
 
     /// This device takes tasks, as many as it has room for. Native ones wait for their queue.
     pub fn take_here(&mut self, context: &mut Context) {
-        if self.spec.is_native() || !self.may_place(context) {
+        if Strategy::of(self.spec).uses_queue || !self.may_place(context) {
             return;
         }
         self.stand_in(context);
@@ -335,7 +336,7 @@ impl Assigning<'_> {
         }
         let input = self.parts.input(task);
         let execution = Run::of_task(run, self.spec, &job, task, input);
-        if self.spec.is_native() {
+        if Strategy::of(self.spec).is_resumable {
             self.checkpoints.begin_here(context.now, task);
         }
         let start = Start {

@@ -86,7 +86,7 @@ impl Job {
     ) {
         let tasks = claim.results.iter().map(|row| row.task);
         // A native task may have been given before a restart. Without a seat, its claim is ignored.
-        if self.spec.is_native() || self.check_given(context, claim.lease, tasks) {
+        if self.strategy.is_resumable || self.check_given(context, claim.lease, tasks) {
             self.measure_line(context, claim);
             self.take_claim(context, id, claim, attached);
             self.auditing().keep_claim(context, id, claim);
@@ -170,7 +170,7 @@ impl Job {
                 }
                 Err(ClaimError::NotDue) => {}
                 // A repeated assignment may have run a command again. The first claim counts.
-                Err(ClaimError::Equivocates) if self.spec.is_native() => {}
+                Err(ClaimError::Equivocates) if !self.strategy.is_repeatable => {}
                 Err(_) => is_broken = true,
             }
         }
@@ -253,7 +253,7 @@ impl Job {
             if has_failed && !context.capacity.is_disk_full() {
                 if let Some(granted) = self.roster.get_mut(&lease) {
                     granted.add_returned(context.now);
-                    if self.spec.is_native() {
+                    if self.strategy.retries_failures {
                         self.attempts.on_returned(task, granted.worker());
                     }
                 }
@@ -272,7 +272,7 @@ impl Job {
             granted.set_leaving(context.now);
         }
         // Its lease ends a moment later. Until then, the queue would grant it another.
-        if back.reason == ReturnReason::ProgramRefused && self.spec.is_native() {
+        if back.reason == ReturnReason::ProgramRefused && self.strategy.uses_queue {
             self.dismissing().avoid(context.now, &lease, false);
         }
         // The requester would wait in vain for the audits of a worker that gets no more tasks.
@@ -290,7 +290,7 @@ impl Job {
 
     /// Workers have returned a task too often, so this device runs it if it may.
     fn take_over(&mut self, context: &mut Context, task: TaskIndex) {
-        if !self.spec.is_native() {
+        if self.strategy.is_repeatable {
             self.run_here(task);
         } else if self.is_ending() {
             // Its checkpoint stays for a rerun.
@@ -596,6 +596,7 @@ impl Job {
         let Some(ballot) = self.tally.get_mut(task) else {
             return;
         };
+        let goes_on = self.life.course() == Some(Course::Onward);
         match result {
             Ok(executed) => {
                 ballot.on_own_outcome(executed.outcome, executed.inline);
@@ -603,11 +604,11 @@ impl Job {
                 self.settle_late(context, &[task]);
             }
             Err(_) if ballot.is_spot_check() => self.finals().forget(task),
-            Err(NoOutcome::ProgramRefused) if self.spec.is_native() => {
+            Err(NoOutcome::ProgramRefused) if self.strategy.depends_on_device => {
                 self.assigning().on_unfit(task);
                 self.hiring().hurry(context);
             }
-            Err(_) if self.spec.is_native() && self.life.course() != Some(Course::Onward) => {
+            Err(_) if self.strategy.stops_gracefully && !goes_on => {
                 self.assigning().leave(task);
             }
             Err(_) if is_check => {
@@ -888,10 +889,8 @@ impl Job {
     pub(super) fn review_native(&mut self, context: &mut Context) {
         self.placing().recall_queued(context);
         if self.is_ending() && self.life.stopping_for(context.now) > STOP_WITHIN {
-            let busy = self
-                .roster
-                .live()
-                .filter(|(_, it)| !it.running().is_empty());
+            let live = self.roster.live();
+            let busy = live.filter(|(_, it)| !it.running().is_empty());
             for lease in Vec::from_iter(busy.map(|(&lease, _)| lease)) {
                 self.end_lease(context, lease, EndReason::JobStopped);
             }

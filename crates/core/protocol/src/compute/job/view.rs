@@ -12,6 +12,7 @@ use crate::{
         lifecycle::{estimate::Figures, summary::Summing, waiting::Waiting},
         pay::late_costs::Late,
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
+        strategy::Strategy,
         verification::{
             cross_checks::tolerance::Level, outputs::Outputs, plan::AuditPlan,
             task_state::TaskState,
@@ -53,6 +54,11 @@ impl<'a> JobView<'a> {
     /// What was submitted.
     pub fn spec(self) -> &'a JobSpec {
         &self.0.spec
+    }
+
+    /// How the job is placed and checked.
+    pub fn strategy(self) -> Strategy {
+        self.0.strategy
     }
 
     /// Whether the job has tasks left, and has reached its owner's limit on failures.
@@ -390,14 +396,14 @@ impl<'a> JobView<'a> {
         // After the end, only late seats still run.
         let is_running = |ballot: &TaskState| match self.phase() {
             Phase::Over(_) => ballot.running_since().is_some(),
-            _ if self.is_paused() || self.spec().is_native() => {
+            _ if self.is_paused() || self.strategy().uses_queue => {
                 ballot.running_since().is_some() || ballot.is_checking()
             }
             _ => ballot.decided().is_none(),
         };
         let ballots = self.task_states().values();
         // Short native tasks may wait at their workers.
-        let native = self.live().filter(|_| self.spec().is_native());
+        let native = self.live().filter(|_| self.strategy().uses_queue);
         let queued = native.map(|(_, it)| it.running().len().saturating_sub(it.slots().into()));
         let running = ballots.filter(|ballot| is_running(ballot)).count();
         Progress {

@@ -176,9 +176,9 @@ impl Reductions {
             // The deadline of a job concerns its own tasks. Their outputs are merged after it.
             options: JobOptions {
                 // This device may lack what the commands needed, and have no fleet.
-                own_slots: job.own_slots().max(job.spec().is_native().into()),
+                own_slots: job.own_slots().max(job.strategy().depends_on_device.into()),
                 // Lent time is a gift, so the reduction of a native job must not cost anything.
-                fleet_only: job.is_fleet_only() || job.spec().is_native(),
+                fleet_only: job.is_fleet_only() || !job.strategy().buys_work,
                 trust: job.trust(),
                 require: job.requirements(),
                 answer_risk: job.plan().answer_risk().map(|risk| risk.of_level(number)),

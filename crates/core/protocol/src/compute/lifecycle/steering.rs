@@ -10,6 +10,7 @@ use crate::{
         dispatch::{leases::roster::Roster, native::attempts::Attempts, tasks::Tasks},
         pay::budget::Budget,
         status::Counts,
+        strategy::Strategy,
         verification::{
             audit::pending::Audits, outputs::Outputs, tally::Tally, task_state::TaskState,
         },
@@ -25,7 +26,7 @@ use pocketmesh_types::{Credits, JobId};
 #[derive(Debug)]
 pub struct Steering<'a> {
     pub(crate) job: JobId,
-    pub(crate) is_native: bool,
+    pub(crate) strategy: Strategy,
     pub(crate) attempts: &'a Attempts,
     pub(crate) audits: &'a Audits,
     pub(crate) budget: &'a mut Budget,
@@ -53,7 +54,7 @@ impl Steering<'_> {
     /// Ends a job whose tasks are all final, or that has audited what it had.
     pub fn end_if_done(&mut self) {
         // The tasks that a stop has ended have results too.
-        let is_cut_short = self.is_native
+        let is_cut_short = self.strategy.stops_gracefully
             && self.counts.unsuccessful > 0
             && matches!(self.life.course(), Some(Course::Ending(_)));
         if self.tasks.is_complete() && !is_cut_short {
@@ -114,7 +115,7 @@ impl Steering<'_> {
         let has_begun = |ballot: &TaskState| {
             ballot.is_checking() || !ballot.assignments().is_empty() || ballot.decided().is_some()
         };
-        self.is_native
+        self.strategy.retries_failures
             && (self.attempts.repeated().next().is_some()
                 || ballots.any(|ballot| has_begun(ballot) && !ballot.is_settled()))
     }

@@ -15,6 +15,7 @@ use crate::{
         market::hiring::{self, unpaid_workers},
         pay::budget,
         status::{Wait, WaitReason},
+        strategy::Strategy,
         verification::{audit::pending::Audits, tally::Tally},
     },
     context::Context,
@@ -186,9 +187,10 @@ impl Waiting<'_> {
             WaitReason::DiskFull
         } else if workers == 0 && self.hiring.sources().are_awaited(context.now) {
             WaitReason::NextOffer
-        } else if self.spec.is_native() && self.is_queued(context) {
+        } else if Strategy::of(self.spec).uses_queue && self.is_queued(context) {
             WaitReason::Queued
-        } else if self.spec.is_native() && (!has_believed || self.attempts.set_aside().count() > 0)
+        } else if Strategy::of(self.spec).depends_on_device
+            && (!has_believed || self.attempts.set_aside().count() > 0)
         {
             self.reason_of_native(context)
         } else if self.hiring.is_fleet_only() && !has_believed {

@@ -30,6 +30,7 @@ use crate::{
         },
         lifecycle::estimate::Bottleneck,
         pay::budget,
+        strategy::Strategy,
         verification::{
             audit::pending::Audits, cross_checks::bidders::Stage, groups::Census, tally::Tally,
         },
@@ -118,7 +119,7 @@ impl Hiring<'_> {
         }
         let unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
         let mut trusted = context.consent.trusted().iter();
-        let pays = !self.state.fleet_only && !self.spec.is_native();
+        let pays = !self.state.fleet_only && Strategy::of(self.spec).buys_work;
         unpaid.iter().any(|holder| holder.slots > 0)
             || (pays && trusted.any(|peer| context.mesh.is_compatible(peer)))
     }
@@ -318,7 +319,9 @@ impl Hiring<'_> {
                 context.reputation.failed(worker);
             }
             // What a native task lacks there may be installed later.
-            LeaseEnded::Declined(DeclineReason::ProgramRefused) if !self.spec.is_native() => {
+            LeaseEnded::Declined(DeclineReason::ProgramRefused)
+                if !Strategy::of(self.spec).depends_on_device =>
+            {
                 self.roster.exclude(worker)
             }
             // It says when it can work again, or has been restarted.

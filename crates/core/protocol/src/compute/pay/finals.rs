@@ -12,6 +12,7 @@ use crate::{
             tasks::Tasks,
         },
         status::{Counts, Phase},
+        strategy::Strategy,
         verification::{
             audit::{
                 batches::{AuditBatch, BatchId},
@@ -112,7 +113,7 @@ impl Finals<'_> {
             return;
         }
         let on_trust = on_trust(self.roster, ballot, task, outcome);
-        if let Some(sample) = on_trust.filter(|_| !self.spec.is_native()) {
+        if let Some(sample) = on_trust.filter(|_| Strategy::of(self.spec).is_repeatable) {
             self.trust_samples.consider(context, sample);
         }
         let inline = |output: &Output| ballot.inline(&output.id).cloned();
@@ -138,7 +139,9 @@ impl Finals<'_> {
                     result,
                 });
             }
-            _ if self.spec.is_native() => self.end_attempt(context, result, outcome),
+            _ if Strategy::of(self.spec).retries_failures => {
+                self.end_attempt(context, result, outcome)
+            }
             _ => {
                 self.audits.retract(task);
                 self.tasks.decide(result);
@@ -381,7 +384,7 @@ impl Finals<'_> {
         let is_paid = |worker| self.roster.has_worked_for_pay(worker);
         match self.spec.policy {
             // Nobody can refute a native result.
-            _ if self.spec.is_native() => &[],
+            _ if !Strategy::of(self.spec).is_repeatable => &[],
             Policy::Replicas(replicas)
                 if has_quorum(replicas) && task.workers.iter().all(is_paid) =>
             {

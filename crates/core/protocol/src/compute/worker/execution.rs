@@ -22,6 +22,7 @@ use crate::{
     compute::{
         Event, Executed, NoOutcome, RunId, Timer,
         market::offers::{HeldOffer, Stage},
+        strategy::Strategy,
     },
     consent,
     context::Context,
@@ -186,7 +187,7 @@ impl Execution {
         let cost = Cost::new(Price(0), Price(0), None);
         let sources = lease.holders();
         let mut terms = LeaseTerms::new(from, owner, Vec::new(), lease);
-        if !(terms.job().is_native() && context.consent.lends_to(&from)) {
+        if !(terms.strategy().needs_consent && context.consent.lends_to(&from)) {
             terms = terms.for_member();
         }
         let lease = WorkerLease::new(context, terms, cost, slots);
@@ -225,7 +226,7 @@ impl Execution {
         held: Option<&HeldOffer>,
     ) -> Option<DeclineReason> {
         let is_offered = held.is_some_and(|held| held.is_kept_by(lease, context.config.me));
-        if !is_offered || lease.job.is_native() {
+        if !is_offered || !Strategy::of(&lease.job).buys_work {
             return Some(DeclineReason::NotAsOffered);
         }
         // The owner may have changed the lists since our bid.
@@ -343,11 +344,11 @@ impl Execution {
             }
             for (id, task) in lost.tasks {
                 // A native task that has only yielded must not count as failed: it would be given up.
-                let is_native = self
+                let has_yielded = self
                     .leases
                     .get(&id)
-                    .is_some_and(|it| it.terms().job().is_native());
-                let reason = if is_native || context.capacity.slots() == 0 {
+                    .is_some_and(|it| !it.terms().strategy().is_preemptible);
+                let reason = if has_yielded || context.capacity.slots() == 0 {
                     ReturnReason::DevicePaused
                 } else {
                     ReturnReason::NoOutcome
@@ -393,7 +394,7 @@ impl Execution {
         let Some(SandboxRun {
             lease: id,
             task,
-            is_native,
+            strategy,
             ran,
             ..
         }) = self.scheduler.on_ended(context.now, run)
@@ -434,7 +435,9 @@ impl Execution {
                     spent::discard_input(context, &self.leases, &input);
                 }
             }
-            Err(NoOutcome::ProgramRefused) if is_native => self.on_unfit(context, id, task),
+            Err(NoOutcome::ProgramRefused) if strategy.depends_on_device => {
+                self.on_unfit(context, id, task)
+            }
             Err(NoOutcome::ProgramRefused) => self.on_program_refused(context, id),
             Err(NoOutcome::HostFailed | NoOutcome::Explained(_)) => {
                 self.return_tasks(context, id, alloc::vec![task], ReturnReason::NoOutcome);
@@ -500,7 +503,7 @@ impl Execution {
             return;
         };
         // A second run of a command would prove nothing.
-        if lease.terms().job().is_native() {
+        if !lease.terms().strategy().is_repeatable {
             return;
         }
         self.counters.refuted += 1;
@@ -598,7 +601,8 @@ impl Execution {
         self.scheduler.count(context.now);
         let mut awaited = BTreeMap::new();
         // A native task has its checkpoints, and seldom takes as long as the one before it.
-        for id in self.leases.ids_where(|it| !it.terms().job().is_native()) {
+        let starts_over = |lease: &WorkerLease| !lease.terms().strategy().is_resumable;
+        for id in self.leases.ids_where(starts_over) {
             let Some(lease) = self.leases.get(&id) else {
                 continue;
             };

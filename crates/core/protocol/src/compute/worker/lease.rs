@@ -165,7 +165,7 @@ impl WorkerLease {
     /// one.
     pub fn is_dearer_than_offered(&self, programs: &mut Programs) -> bool {
         // Commands burn no fuel, so their pace says nothing about programs.
-        if self.terms.job().is_native() {
+        if !self.terms.strategy().burns_fuel {
             return false;
         }
         let program = self.terms.job().program;
@@ -340,7 +340,7 @@ impl WorkerLease {
         let wanted = self.backlog.count().div_ceil(BACKLOG_PER_RESULT);
         // A native task is sent only for a free core, of which the requester must learn at once.
         let has_free_core =
-            self.terms.job().is_native() && self.backlog.count() < self.slots.into();
+            self.terms.strategy().uses_queue && self.backlog.count() < self.slots.into();
         self.backlog.is_empty()
             || has_free_core
             || self
@@ -368,7 +368,7 @@ impl WorkerLease {
     pub fn on_ack(&mut self, claim: &ClaimId) {
         let tasks = self.results.on_ack(claim);
         // A native result stays until it is accepted, because the requester may still crash.
-        if !self.terms.job().is_native() {
+        if !self.terms.strategy().is_resumable {
             for task in tasks {
                 self.results.drop_output(task);
             }

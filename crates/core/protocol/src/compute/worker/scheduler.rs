@@ -211,7 +211,7 @@ impl Scheduler {
             task,
             requester: lease.terms().requester(),
             is_for_member: lease.terms().is_for_member(),
-            is_native: lease.terms().job().is_native(),
+            strategy: lease.terms().strategy(),
             footprint: lease.footprint(),
             wall: Duration::from_millis(effect.limits.wall_ms),
             since: context.now,
@@ -345,7 +345,8 @@ impl Scheduler {
             || first.is_some_and(|first| first.always_precedes(ranks.of(&last.requester)));
         // A project's run and a native one stay, however long. Others get their time after it.
         let may_go = |given: &&SandboxRun| {
-            let is_given = ranks.of(&given.requester).tier() == Tier::Project || given.is_native;
+            let is_given = ranks.of(&given.requester).tier() == Tier::Project
+                || !given.strategy.is_preemptible;
             is_for_owner
                 || (context.config.suspends && given.ran >= slots::GUARANTEED_RUN && !is_given)
         };

@@ -8,7 +8,7 @@ use super::{
     memory::{self, Footprint},
     shares::{Contenders, Rank, Ranks, Shares, Use},
 };
-use crate::compute::RunId;
+use crate::compute::{RunId, strategy::Strategy};
 use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
@@ -38,7 +38,7 @@ pub struct SandboxRun {
     pub requester: PeerId,
     /// Whether that peer is a member of our fleet.
     pub is_for_member: bool,
-    pub is_native: bool,
+    pub strategy: Strategy,
     pub footprint: Footprint,
     /// The task's time limit.
     pub wall: Duration,
@@ -122,8 +122,7 @@ impl Slots {
     pub fn has_other_kind(&self, terms: &LeaseTerms) -> bool {
         let mut line = self.line.iter();
         line.any(|given| {
-            given.is_for_member != terms.is_for_member()
-                || given.is_native != terms.job().is_native()
+            given.is_for_member != terms.is_for_member() || given.strategy != terms.strategy()
         })
     }
 

@@ -18,6 +18,7 @@ use crate::{
             tasks::Tasks,
         },
         lifecycle::life::Life,
+        strategy::Strategy,
         verification::{tally::Tally, task_state::TaskState},
     },
     context::Context,
@@ -60,7 +61,7 @@ impl Resuming<'_> {
         let may_work = !self.roster.is_excluded(&holder.worker)
             && context.may_hire(&holder.worker)
             && (holder.relation == Relation::Member || !self.fleet_only);
-        self.spec.is_native() && self.life.is_running() && may_work
+        Strategy::of(self.spec).is_resumable && self.life.is_running() && may_work
     }
 
     /// Takes up a lease that was lost in a restart or with its connection. Returns whether it was.

@@ -18,6 +18,7 @@ use crate::{
             inquiries::ASK_AGAIN,
         },
         pay::budget,
+        strategy::Strategy,
     },
     context::Context,
     effect::Effect,
@@ -58,7 +59,7 @@ impl Hiring<'_> {
             return false;
         }
         // The queue grants a native lease together with its first task.
-        if !self.spec.is_native() {
+        if !Strategy::of(self.spec).uses_queue {
             self.spare_others(context, &mut unpaid);
             for holder in unpaid {
                 self.hire_unpaid(context, holder);
@@ -93,7 +94,8 @@ impl Hiring<'_> {
         let mut unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
         unpaid.retain(|Lessee { worker, slots, .. }| {
             // The last native tasks under a lease that it leaves may take days.
-            let has_left = self.spec.is_native() || self.roster.leases_of(worker).is_empty();
+            let has_left =
+                Strategy::of(self.spec).is_resumable || self.roster.leases_of(worker).is_empty();
             // One that has worked for pay goes on so, because its results are owed.
             self.eligibility(context, worker) == Eligibility::Eligible
                 && has_left
@@ -279,7 +281,7 @@ impl Hiring<'_> {
             let is_connected = context.mesh.is_compatible(&peer);
             match self.state.inquiries.take_turn(now, peer) {
                 // A lender names its terms without being asked.
-                Some(_) if is_connected && !self.spec.is_native() => {
+                Some(_) if is_connected && Strategy::of(self.spec).buys_work => {
                     let demand = self.demand(1);
                     let inquiry = self.state.market.inquire(context, self.spec, &demand, peer);
                     let by = now + QUOTES_WITHIN + context.mesh.round_trip(&peer);

@@ -5,6 +5,7 @@ use crate::{
         lifecycle::estimate::Bottleneck,
         market::{debtors::Debtors, demand::Market, inquiries::Inquiries, sources::Sources},
         options::{JobOptions, TrustOptions},
+        strategy::Strategy,
     },
     context::Context,
 };
@@ -33,7 +34,8 @@ impl State {
             sources: Sources::new(job, spec),
             inquiries: Inquiries::default(),
             debtors: Debtors::default(),
-            fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
+            fleet_only: options.fleet_only
+                || (!Strategy::of(spec).buys_work && !options.trust.only),
             trust: options.trust,
             is_left_to_others: options.own_slots == 0,
             require: options.require,

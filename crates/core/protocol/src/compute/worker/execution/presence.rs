@@ -33,7 +33,7 @@ impl Execution {
             .filter(|(_, lease)| lease.terms().requester() == peer && !lease.is_kept())
         {
             lease.on_disconnected(context.now);
-            let wait = if lease.terms().job().is_native() {
+            let wait = if lease.terms().strategy().is_resumable {
                 GONE_NATIVE_MAX
             } else {
                 (lease.terms().heartbeat() * limits::HEARTBEATS_MISSED_MAX).min(GONE_MAX)
@@ -84,7 +84,7 @@ impl Execution {
     /// A requester did not come back in time. The first time, a sandboxed lease is kept for it.
     pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
         match self.leases.get_mut(&id) {
-            Some(lease) if !lease.is_kept() && !lease.terms().job().is_native() => {
+            Some(lease) if !lease.is_kept() && !lease.terms().strategy().is_resumable => {
                 lease.keep();
                 let until = context.now + limits::ABSENCE_MAX;
                 context.timers.set(Timer::RequesterGone(id), until);
@@ -203,7 +203,7 @@ impl Execution {
     /// Tells a connected requester which of its native tasks we hold.
     fn report_native(&mut self, context: &mut Context, requester: PeerId) {
         let is_its = |lease: &WorkerLease| {
-            lease.terms().requester() == requester && lease.terms().job().is_native()
+            lease.terms().requester() == requester && lease.terms().strategy().is_resumable
         };
         for (&id, lease) in self.leases.iter().filter(|(_, lease)| is_its(lease)) {
             self.scheduler.count(context.now);
@@ -244,7 +244,7 @@ impl Execution {
     /// The requester stops its job, and wants what the tasks have written so far.
     pub fn on_stop(&mut self, context: &mut Context, from: PeerId, id: LeaseId) {
         let lease = self.leases.granted_by(from, &id);
-        let Some(lease) = lease.filter(|lease| lease.terms().job().is_native()) else {
+        let Some(lease) = lease.filter(|lease| lease.terms().strategy().stops_gracefully) else {
             return;
         };
         let not_begun = lease.backlog().not_begun();
@@ -259,7 +259,7 @@ impl Execution {
         let id = recall.lease;
         let lease = self.leases.granted_by(from, &id);
         // Paid work cannot be taken back just before its end.
-        let Some(lease) = lease.filter(|lease| lease.terms().job().is_native()) else {
+        let Some(lease) = lease.filter(|lease| !lease.terms().strategy().buys_work) else {
             return;
         };
         let tasks = BTreeSet::from_iter(recall.tasks);

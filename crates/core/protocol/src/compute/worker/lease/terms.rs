@@ -1,5 +1,6 @@
 //! What a requester and this worker have agreed on when the lease began. It never changes.
 
+use crate::compute::strategy::Strategy;
 use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_ledger::priority::Owner;
@@ -51,7 +52,7 @@ impl LeaseTerms {
 
     /// Whether the requester has borrowed this device.
     pub fn is_loan(&self) -> bool {
-        self.job.is_native() && !self.is_for_member
+        self.strategy().needs_consent && !self.is_for_member
     }
 
     /// Whether the accounts know this lease.
@@ -90,6 +91,11 @@ impl LeaseTerms {
     /// The job that all tasks of the lease belong to.
     pub fn job(&self) -> &JobSpec {
         &self.job
+    }
+
+    /// How the job is placed and checked.
+    pub fn strategy(&self) -> Strategy {
+        Strategy::of(&self.job)
     }
 
     /// The hash of that job.

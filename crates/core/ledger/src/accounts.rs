@@ -46,10 +46,10 @@ use pocketmesh_types::{
 pub struct Accounts {
     me: PeerId,
     books: Books,
-    /// Lanes of vouchers that we gave, by payee and lane, each with the amount that was
+    /// Channels of vouchers that we gave, by payee and channel, each with the amount that was
     /// acknowledged.
     given: BTreeMap<PeerId, BTreeMap<u32, (Channel, Credits)>>,
-    /// Lanes of vouchers that we received, by client and lane.
+    /// Channels of vouchers that we received, by client and channel.
     received: BTreeMap<PeerId, BTreeMap<u32, Channel>>,
     seats: Seats,
     agreements: Agreements,
@@ -79,7 +79,7 @@ pub enum Wrong {
     /// The entry is not between this peer and one other.
     #[error("it is not between this peer and another")]
     Parties,
-    /// A receipt names other peers or another lane than the voucher that pays it.
+    /// A receipt names other peers or another channel than the voucher that pays it.
     #[error("receipt {0} is of other peers, or of another lane, than the voucher")]
     OtherLane(usize),
     #[error("receipt {at} is wrong: {source}")]
@@ -128,7 +128,7 @@ impl Accounts {
         }
     }
 
-    /// Empty accounts for an audit, which remember every seat and every job.
+    /// Empty accounts for an audit, which remember every assignment and every job.
     pub fn for_audit(me: PeerId) -> Self {
         Self {
             seats: Seats::default(),
@@ -201,7 +201,7 @@ impl Accounts {
         }
     }
 
-    /// Our lane of vouchers to `payee`, and the amount that it has acknowledged.
+    /// Our channel of vouchers to `payee`, and the amount that it has acknowledged.
     pub fn given(&self, payee: &PeerId, lane: pocketmesh_types::Lane) -> (Channel, Credits) {
         self.given
             .get(payee)
@@ -210,7 +210,7 @@ impl Accounts {
             .unwrap_or_default()
     }
 
-    /// The lane of vouchers that `client` gave us.
+    /// The channel of vouchers that `client` gave us.
     pub fn received(&self, client: &PeerId, lane: pocketmesh_types::Lane) -> Channel {
         self.received
             .get(client)
@@ -219,8 +219,8 @@ impl Accounts {
             .unwrap_or_default()
     }
 
-    /// Whether a seat of one of our workers was paid or forfeited. A delivered result whose seat is
-    /// neither is still owed after a restart.
+    /// Whether an assignment of one of our workers was paid or forfeited. A delivered result whose
+    /// assignment is neither is still owed after a restart.
     pub fn is_seat_taken(&self, worker: &PeerId, job: JobId, task: TaskIndex) -> bool {
         self.seats.is_taken(worker, job, *worker, task)
     }
@@ -310,7 +310,7 @@ impl Accounts {
         })
     }
 
-    /// The lane of a voucher, by us or to us, as far as we know it.
+    /// The channel of a voucher, by us or to us, as far as we know it.
     fn lane_of(&self, voucher: &Voucher) -> Result<Channel, Wrong> {
         let Voucher {
             client,
@@ -353,8 +353,8 @@ impl Accounts {
         }
     }
 
-    /// Books what a checked payment of ours adds. `next` is its lane after it, and the amount that
-    /// is acknowledged.
+    /// Books what a checked payment of ours adds. `next` is its channel after it, and the amount
+    /// that is acknowledged.
     fn enter_given(
         &mut self,
         payment: &Opened,
@@ -399,7 +399,7 @@ impl Accounts {
         Ok(Applied::Now)
     }
 
-    /// How a payment relates to its lane, if everything in it can be paid.
+    /// How a payment relates to its channel, if everything in it can be paid.
     fn next_step(&self, payment: &Opened) -> Result<Step, Wrong> {
         let voucher = &payment.voucher;
         let mut lane = self.lane_of(voucher)?;
@@ -411,7 +411,7 @@ impl Accounts {
         let step = lane.step(voucher, &totals)?;
         if let Step::Next(next, added) = &step {
             // A client that was restored from a backup has tasks run again, and pays for that. So
-            // a payee refuses a seat or a unit only while their common history is unbroken.
+            // a payee refuses an assignment or a unit only while their common history is unbroken.
             if is_ours || (voucher.lane.0 == 0 && next.resumed_at().is_none()) {
                 let other = if is_ours {
                     voucher.payee
@@ -441,7 +441,7 @@ impl Accounts {
     }
 
     fn check_seats(&self, other: PeerId, payment: &Opened) -> Result<(), Wrong> {
-        // Two receipts of one payment may not name the same seat either.
+        // Two receipts of one payment may not name the same assignment either.
         let mut together: BTreeMap<JobId, RangeSet> = BTreeMap::new();
         for (at, (_, receipt)) in payment.receipts.iter().enumerate() {
             let Some(charge) = receipt.tasks() else {
@@ -482,7 +482,7 @@ impl Accounts {
         Ok(())
     }
 
-    /// Marks the seats and the units of a payment as paid, and counts their work.
+    /// Marks the assignments and the units of a payment as paid, and counts their work.
     fn take_charges(&mut self, other: PeerId, payment: &Opened) {
         for charge in payment.tasks() {
             self.seats
@@ -618,7 +618,7 @@ impl Accounts {
     }
 }
 
-/// Checks that the lane `number` is among those with a peer, or that there is room for it.
+/// Checks that the channel `number` is among those with a peer, or that there is room for it.
 fn check_lanes<T>(lanes: Option<&BTreeMap<u32, T>>, number: u32) -> Result<(), Wrong> {
     match lanes {
         Some(lanes)

@@ -1,4 +1,4 @@
-//! Checks a whole journal from its records alone: every signature, every sum and every seat.
+//! Checks a whole journal from its records alone: every signature, every sum and every assignment.
 //! specs/protocol/ledger.md §6.
 //!
 //! An audit does not use the balances that the daemon keeps. It reports the first bad record and

@@ -1,31 +1,31 @@
-//! Lanes of cumulative vouchers: what was promised, and for which receipts.
+//! Channels of cumulative vouchers: what was promised, and for which receipts.
 //! specs/protocol/settlement.md §3.
 //!
-//! A voucher is checked against everything before it on its lane. Its sum must be the earlier sum
-//! plus the new receipts, and its root must cover the ids of all receipts. So a voucher can neither
-//! decrease, nor pay for nothing, nor leave a receipt out.
+//! A voucher is checked against everything before it on its channel. Its sum must be the earlier
+//! sum plus the new receipts, and its root must cover the ids of all receipts. So a voucher can
+//! neither decrease, nor pay for nothing, nor leave a receipt out.
 
 use pocketmesh_types::{Credits, Hash, ReceiptId, Voucher, merkle::Frontier};
 
-/// The state of one lane after its newest voucher. Its size does not grow with the lane.
+/// The state of one channel after its newest voucher. Its size does not grow with the channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Channel {
     cumulative: Credits,
     receipts: Frontier,
-    /// The root of the newest voucher, if the first receipts of the lane were forgotten.
+    /// The root of the newest voucher, if the first receipts of the channel were forgotten.
     resumed_at: Option<Hash>,
 }
 
-/// How a voucher relates to its lane.
+/// How a voucher relates to its channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// It is the next one. Holds the lane after it, and the amount that it adds.
+    /// It is the next one. Holds the channel after it, and the amount that it adds.
     Next(Channel, Credits),
     /// It repeats the newest one.
     Same,
 }
 
-/// Why a voucher does not follow from its lane.
+/// Why a voucher does not follow from its channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     /// It promises less than before, or the same sum with another root.
@@ -51,8 +51,8 @@ pub enum Broken {
 }
 
 impl Channel {
-    /// Restores a lane from a checkpoint. The frontier may lack receipts that were forgotten; see
-    /// [`resumed_at`](Self::resumed_at).
+    /// Restores a channel from a checkpoint. The frontier may lack receipts that were forgotten;
+    /// see [`resumed_at`](Self::resumed_at).
     pub fn of(cumulative: Credits, receipts: Frontier, resumed_at: Option<Hash>) -> Self {
         Self {
             cumulative,
@@ -61,7 +61,7 @@ impl Channel {
         }
     }
 
-    /// The root of the newest voucher, if the first receipts of the lane were forgotten.
+    /// The root of the newest voucher, if the first receipts of the channel were forgotten.
     pub fn resumed_at(&self) -> Option<Hash> {
         self.resumed_at
     }
@@ -86,7 +86,7 @@ impl Channel {
         self.resumed_at.unwrap_or_else(|| self.receipts.root())
     }
 
-    /// The lane after these receipts are paid.
+    /// The channel after these receipts are paid.
     pub fn with(
         &self,
         receipts: impl IntoIterator<Item = (ReceiptId, Credits)>,
@@ -142,7 +142,7 @@ impl Channel {
         Ok(Step::Next(next, added))
     }
 
-    /// A payee's lane after a voucher whose earlier receipts it does not know.
+    /// A payee's channel after a voucher whose earlier receipts it does not know.
     pub fn at(voucher: &Voucher) -> Self {
         Self {
             cumulative: voucher.cumulative,
@@ -151,7 +151,7 @@ impl Channel {
         }
     }
 
-    /// A client's lane after a voucher of its own whose receipts it has lost. The voucher's root
+    /// A client's channel after a voucher of its own whose receipts it has lost. The voucher's root
     /// stands for them as one leaf, so files of later receipts still verify.
     pub fn caught_up(mut self, voucher: &Voucher) -> Self {
         self.cumulative = voucher.cumulative;
@@ -159,7 +159,7 @@ impl Channel {
         self
     }
 
-    /// The lane before this voucher, for a client without accounts. Its earlier sum is the
+    /// The channel before this voucher, for a client without accounts. Its earlier sum is the
     /// voucher's sum less these receipts, and is not booked. Stored journals have such payments.
     pub fn resumed(voucher: &Voucher, receipts: &[(ReceiptId, Credits)]) -> Self {
         let sum = receipts

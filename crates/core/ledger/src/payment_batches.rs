@@ -1,10 +1,11 @@
-//! Slices: when results are paid, and how much each side can lose. specs/protocol/settlement.md §4.
+//! Payment batches: when results are paid, and how much each side can lose.
+//! specs/protocol/settlement.md §4.
 //!
 //! A lease has a [`Payer`] at the client and an [`Earner`] at the worker. Neither trusts the other:
 //!
-//! - The earner stops working when one slice and the reserve are unpaid.
-//! - The payer pays for no result before the audits drawn from its part of the window agree, and
-//!   for no window before all earlier ones are final.
+//! - The earner stops working when one payment batch and the reserve are unpaid.
+//! - The payer pays for no result before the audits drawn from its part of the audit batch agree,
+//!   and for no audit batch before all earlier ones are final.
 //!
 //! Both are pure bookkeeping. They send no messages.
 
@@ -19,12 +20,12 @@ use pocketmesh_types::{Fuel, Hash, Outcome, TaskIndex, Work, limits};
 /// What client and worker agree on in a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {
-    /// The smallest slice, in results: 1 to [`limits::SLICE_TASKS_MAX`].
+    /// The smallest payment batch, in results: 1 to [`limits::SLICE_TASKS_MAX`].
     pub slice_tasks: u32,
-    /// For short tasks a slice has more results: as many as burn this much fuel.
+    /// For short tasks a payment batch has more results: as many as burn this much fuel.
     pub slice_fuel: Fuel,
-    /// The reserve: executions beyond a slice that may be unpaid too. The client keeps them for
-    /// audits, which can then go on while workers wait to be paid.
+    /// The reserve: executions beyond a payment batch that may be unpaid too. The client keeps them
+    /// for audits, which can then go on while workers wait to be paid.
     pub hold_back_tasks: u32,
 }
 
@@ -44,15 +45,15 @@ impl Terms {
         }
     }
 
-    /// Whether both sides can keep these terms: a slice fits into a receipt, and the reserve is at
-    /// most [`limits::HOLD_BACK_TASKS`].
+    /// Whether both sides can keep these terms: a payment batch fits into a receipt, and the
+    /// reserve is at most [`limits::HOLD_BACK_TASKS`].
     pub fn are_fair(&self) -> bool {
         (1..=limits::SLICE_TASKS_MAX).contains(&self.slice_tasks)
             && self.hold_back_tasks <= limits::HOLD_BACK_TASKS
     }
 
     /// The largest number of executions, finished or begun, that a worker may have unpaid: one
-    /// slice and the reserve.
+    /// payment batch and the reserve.
     ///
     /// `costliest` is the largest cost of a result so far, in fuel. Before the first result,
     /// `None`, tasks count as long ones.
@@ -60,7 +61,7 @@ impl Terms {
         self.slice(costliest) + self.hold_back_tasks as usize
     }
 
-    /// The largest number of results in a slice. It is larger for short tasks.
+    /// The largest number of results in a payment batch. It is larger for short tasks.
     pub fn slice(&self, costliest: Option<Fuel>) -> usize {
         let short = costliest.map_or(0, |costliest| self.slice_fuel.0 / costliest.0.max(1));
         let short = u32::try_from(short)

@@ -45,7 +45,7 @@ pub enum Content {
         /// The driver's reference for the settlement.
         reference: Hash,
     },
-    /// A worker's results are void, so their seats are never paid.
+    /// A worker's results are invalidated, so their assignments are never paid.
     Forfeited {
         job: JobId,
         client: PeerId,
@@ -57,7 +57,7 @@ pub enum Content {
     Closed(JobId),
     /// At a checkpoint: the accounts with one peer.
     Opening(Box<Opening>),
-    /// At a checkpoint: seats that were paid or forfeited before.
+    /// At a checkpoint: assignments that were paid or forfeited before.
     Taken {
         job: JobId,
         client: PeerId,
@@ -70,7 +70,7 @@ pub enum Content {
     /// The accounts with a peer were closed to make room for another's. Neither side owed anything.
     Forgotten(PeerId),
     /// A voucher, by us or to us, that does not follow from the records before it: one side was
-    /// restored from a backup. Its lane continues at its sum. It may come without receipts.
+    /// restored from a backup. Its channel continues at its sum. It may come without receipts.
     CaughtUp(Payment),
     /// A worker has given a project back what that had promised for its work.
     Gift {
@@ -85,7 +85,7 @@ pub enum Content {
 /// Sealed receipts and the sealed voucher that pays them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
-    /// In the order of their lane.
+    /// In the order of their channel.
     pub receipts: Vec<Bytes>,
     pub voucher: Bytes,
 }

@@ -1,5 +1,5 @@
-//! The seats that were paid or forfeited. A seat is one worker's place at one task, and is paid at
-//! most once.
+//! The assignments that were paid or forfeited. An assignment is one worker's place at one task,
+//! and is paid at most once.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use pocketmesh_types::{JobId, PeerId, RangeSet, TaskIndex, limits};
@@ -8,7 +8,7 @@ use pocketmesh_types::{JobId, PeerId, RangeSet, TaskIndex, limits};
 /// older one cannot be mistaken for a new one.
 const CLOSED_MAX: usize = 1 << 14;
 
-/// The seats taken in all jobs that have not ended, and the jobs that ended recently.
+/// The assignments taken in all jobs that have not ended, and the jobs that ended recently.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Seats {
     /// By counterparty.
@@ -19,7 +19,7 @@ pub struct Seats {
     forgets: bool,
 }
 
-/// The seats taken in the jobs shared with one counterparty.
+/// The assignments taken in the jobs shared with one counterparty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Jobs {
     /// By job and worker.
@@ -28,7 +28,7 @@ struct Jobs {
     in_order: VecDeque<(JobId, PeerId)>,
 }
 
-/// Why a seat cannot be paid.
+/// Why an assignment cannot be paid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Taken {
     #[error(
@@ -48,7 +48,7 @@ pub enum Taken {
 }
 
 impl Seats {
-    /// Seats that forget the oldest jobs, so that their memory is bounded.
+    /// Assignments that forget the oldest jobs, so that their memory is bounded.
     pub fn forgetful() -> Self {
         Self {
             forgets: true,
@@ -56,7 +56,7 @@ impl Seats {
         }
     }
 
-    /// Checks that these seats of `worker`, in a job shared with `other`, are free.
+    /// Checks that these assignments of `worker`, in a job shared with `other`, are free.
     pub fn check(
         &self,
         other: PeerId,
@@ -79,7 +79,7 @@ impl Seats {
                 Ok(())
             };
         };
-        // One taken seat refuses the whole receipt: it is paid completely or not at all.
+        // One taken assignment refuses the whole receipt: it is paid completely or not at all.
         match tasks
             .iter()
             .find(|&&(start, end)| !taken.is_disjoint(start..end))
@@ -89,7 +89,7 @@ impl Seats {
         }
     }
 
-    /// Takes seats that [`check`](Self::check) found free.
+    /// Takes assignments that [`check`](Self::check) found free.
     pub fn take(
         &mut self,
         other: PeerId,
@@ -115,7 +115,7 @@ impl Seats {
         }
     }
 
-    /// Whether a seat is known to be paid or forfeited.
+    /// Whether an assignment is known to be paid or forfeited.
     pub fn is_taken(&self, other: &PeerId, job: JobId, worker: PeerId, task: TaskIndex) -> bool {
         let taken = self
             .taken
@@ -124,8 +124,8 @@ impl Seats {
         self.closed.contains(&job) || taken.is_some_and(|taken| taken.contains(task))
     }
 
-    /// All taken seats as (counterparty, job, worker, tasks). The jobs of one counterparty are in
-    /// the order in which they began.
+    /// All taken assignments as (counterparty, job, worker, tasks). The jobs of one counterparty
+    /// are in the order in which they began.
     pub fn taken(&self) -> impl Iterator<Item = (PeerId, JobId, PeerId, &RangeSet)> {
         self.taken.iter().flat_map(|(other, jobs)| {
             let known = jobs
@@ -146,7 +146,7 @@ impl Seats {
         self.closed.contains(job)
     }
 
-    /// Ends a job: none of its seats is paid any more.
+    /// Ends a job: none of its assignments is paid any more.
     pub fn close(&mut self, job: JobId) {
         self.taken.retain(|_, jobs| {
             jobs.taken.retain(|(of, _), _| *of != job);

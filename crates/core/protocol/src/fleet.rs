@@ -95,7 +95,7 @@ pub struct Fleet {
     /// The owner's key, on the owner's device.
     key: Option<Key>,
     held: Option<Held>,
-    /// `None` in an open mesh, and until the roll of a closed one is replayed.
+    /// `None` in an open mesh, and until the member list of a closed one is replayed.
     removed: Option<Removed>,
     /// The record of the newest change, until it is on disk.
     unstored: Option<RecordId>,

@@ -36,16 +36,18 @@ use pocketmesh_wire::{
 };
 use presence::Presence;
 
-/// What an officer signs by itself, once the roll has taken these statements.
+/// What an admin signs by itself, once the member list has taken these statements.
 type Duty = fn(&Admin<'_>, &[Statement]) -> Vec<Statement>;
 
-/// After this time with a neighbour, all of its roll has arrived, even on a slow line. *Guess*.
+/// After this time with a neighbour, all of its member list has arrived, even on a slow line.
+/// *Guess*.
 const MERGED_AFTER: Duration = Duration::from_secs(300);
 
 /// This peer as a member of a closed mesh.
 ///
-/// Every member has the whole [`MemberList`]. Two that connect send each other the parts in which their
-/// rolls differ, and a statement that is new to a member goes on to all its neighbours.
+/// Every member has the whole [`MemberList`]. Two that connect send each other the parts in which
+/// their member lists differ, and a statement that is new to a member goes on to all its
+/// neighbours.
 ///
 /// A statement of others counts at once, before it is on disk: a removal must not wait for a full
 /// disk, and after a crash the neighbours bring it back. Only the reply to a command waits.
@@ -60,8 +62,8 @@ pub struct Membership {
     sightings: Presence,
     /// When each neighbour's digest was answered. It gets one answer for each connection.
     compared: BTreeMap<PeerId, Instant>,
-    /// Whether this device has been let in. Until then nothing goes to the journal, whose roll would
-    /// keep the folder closed after a refusal.
+    /// Whether this device has been let in. Until then nothing goes to the journal, whose member
+    /// list would keep the folder closed after a refusal.
     is_inside: bool,
     /// The replies that wait for their records.
     replies: BTreeMap<RecordId, (CommandId, Reply)>,
@@ -247,7 +249,7 @@ impl Membership {
         matches!(statement.fact, Fact::Entry { ticket, .. } if self.roll.is_closed(ticket))
     }
 
-    /// An officer closes expired invitations, because a member could pass an entry on at any time.
+    /// An admin closes expired invitations, because a member could pass an entry on at any time.
     pub fn on_wall_clock(&mut self, context: &mut Context) {
         self.sightings.on_wall_clock(context);
         let mut times = self.compared.values();
@@ -255,7 +257,7 @@ impl Membership {
             && let Ok(officer) = self.admin()
         {
             let closings = officer.close_expired(context.wall());
-            // A roll that is full takes no entry either.
+            // A member list that is full takes no entry either.
             let _ = self.publish(context, closings);
         }
     }
@@ -388,7 +390,7 @@ impl Membership {
         })
     }
 
-    /// Acts on the statements that the roll has just taken, if there are any.
+    /// Acts on the statements that the member list has just taken, if there are any.
     fn spread(
         &mut self,
         context: &mut Context,
@@ -401,8 +403,8 @@ impl Membership {
         self.review(context, news, source)
     }
 
-    /// Brings all that follows from the roll up to date. `news` go to the journal, and to all
-    /// neighbours that are still members, except for their `source`.
+    /// Brings all that follows from the member list up to date. `news` go to the journal, and to
+    /// all neighbours that are still members, except for their `source`.
     fn review(
         &mut self,
         context: &mut Context,

@@ -32,9 +32,9 @@ pub struct Seen {
     pub busy: Duration,
     /// Bytes of programs, inputs and files that we ourselves have sent to it since the start.
     pub sent: u64,
-    /// Its audit windows that became final.
+    /// Its audit batches that became final.
     pub windows_final: u32,
-    /// Its audit windows that were voided.
+    /// Its audit batches that were invalidated.
     pub windows_voided: u32,
 }
 
@@ -93,7 +93,7 @@ pub struct Remembered {
     pub convicted: u32,
     /// Correct claims of ours that it rejected.
     pub contested: u32,
-    /// The number of its audit windows that became final, and of those that were voided.
+    /// The number of its audit batches that became final, and of those that were invalidated.
     pub windows: (u32, u32),
 }
 
@@ -143,26 +143,26 @@ struct Totals {
     sent: u64,
 }
 
-/// How the audit windows of all peers ended, in thousandths of a full window.
+/// How the audit batches of all peers ended, in thousandths of a full audit batch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchCounts {
     pub ended: u64,
-    /// The part of them that was voided.
+    /// The part of them that was invalidated.
     pub voided: u64,
 }
 
 impl BatchCounts {
-    /// The weight of a window with `results`, where a full one has `size`.
+    /// The weight of an audit batch with `results`, where a full one has `size`.
     pub fn weight(results: u32, size: u32) -> u64 {
         (u64::from(results) * 1_000 / u64::from(size.max(1))).min(1_000)
     }
 
-    /// The number of ended windows, counted as full ones.
+    /// The number of ended audit batches, counted as full ones.
     pub fn ended(&self) -> u64 {
         self.ended / 1_000
     }
 
-    /// The number of voided windows, counted as full ones.
+    /// The number of invalidated audit batches, counted as full ones.
     pub fn voided(&self) -> u64 {
         self.voided / 1_000
     }
@@ -193,7 +193,7 @@ impl Reputation {
         self.change(peer, |seen| seen.refuted = seen.refuted.saturating_add(1));
     }
 
-    /// An audit window of a peer has ended. `weight` is in thousandths of a full window.
+    /// An audit batch of a peer has ended. `weight` is in thousandths of a full audit batch.
     pub fn batch_ended(&mut self, owner: PeerId, voided: bool, weight: u64) {
         self.windows.ended += weight;
         self.windows.voided += if voided { weight } else { 0 };
@@ -255,7 +255,7 @@ impl Reputation {
         self.peers.iter().map(|(peer, known)| (peer, &known.seen))
     }
 
-    /// How audit windows have ended so far.
+    /// How audit batches have ended so far.
     pub fn batch_counts(&self) -> BatchCounts {
         self.windows
     }

@@ -93,9 +93,9 @@ use worker::Worker;
 ///
 /// # What it never does
 ///
-/// It never pays a seat or a unit twice. Unless a job is stopped, it pays for no result before the audits
-/// drawn with it have agreed. It never executes more than one slice and the reserve without being
-/// paid. If the journal fails, it makes and accepts no more payments
+/// It never pays an assignment or a unit twice. Unless a job is stopped, it pays for no result
+/// before the audits drawn with it have agreed. It never executes more than one payment batch and
+/// the reserve without being paid. If the journal fails, it makes and accepts no more payments
 /// ([`on_journal_failed`](Self::on_journal_failed)).
 #[derive(Debug)]
 pub struct State {
@@ -434,7 +434,7 @@ impl State {
             .on_granted(lease, job, worker, tariff, fee, terms);
     }
 
-    /// Registers a result that was delivered and belongs to an audit window. Its record reaches the
+    /// Registers a result that was delivered and belongs to an audit batch. Its record reaches the
     /// disk before the payment for it.
     pub fn on_delivered(&mut self, lease: &LeaseId, window: AuditBatchId, row: Row) {
         self.granted
@@ -454,8 +454,8 @@ impl State {
         self.granted.take_row(&self.bookkeeper, lease, row, defer);
     }
 
-    /// Results of a window were drawn for audits. If `is_closed`, the window accepts no more
-    /// results.
+    /// Results of an audit batch were drawn for audits. If `is_closed`, the audit batch accepts no
+    /// more results.
     pub fn on_drawn(
         &mut self,
         job: JobId,
@@ -469,13 +469,13 @@ impl State {
         });
     }
 
-    /// An audit agreed with a result in a window.
+    /// An audit agreed with a result in an audit batch.
     pub fn on_agreed(&mut self, job: JobId, worker: PeerId, window: AuditBatchId, task: TaskIndex) {
         self.granted
             .change(job, Some(worker), |payer| payer.on_agreed(window, task));
     }
 
-    /// A window became final.
+    /// An audit batch became final.
     pub fn on_final(&mut self, job: JobId, worker: PeerId, window: AuditBatchId) {
         self.granted
             .change(job, Some(worker), |payer| payer.on_final(window));
@@ -487,7 +487,7 @@ impl State {
     }
 
     /// No more results are expected under this lease for now. What is due is paid, even if it is
-    /// less than a slice.
+    /// less than a payment batch.
     pub fn on_pause(&mut self, lease: &LeaseId) {
         self.granted.on_pause(lease);
     }
@@ -570,8 +570,8 @@ impl State {
             .on_taken(bookkeeper, lease, applicant, tariff, terms, fuel_max)
     }
 
-    /// Asks whether a task may begin under a lease. It may not while one slice and the reserve are
-    /// unpaid, nor beyond what we do for this client without payment.
+    /// Asks whether a task may begin under a lease. It may not while one payment batch and the
+    /// reserve are unpaid, nor beyond what we do for this client without payment.
     pub fn on_begin(&mut self, lease: &LeaseId, task: TaskIndex, now: Instant) -> Begin {
         self.worker
             .on_begin(&mut self.priorities, &self.bookkeeper, lease, task, now)

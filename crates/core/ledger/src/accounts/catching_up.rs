@@ -1,8 +1,8 @@
-//! Brings a lane up to a voucher that does not follow from it, because one side was restored from a
-//! backup. specs/protocol/settlement.md §8.
+//! Brings a channel up to a voucher that does not follow from it, because one side was restored
+//! from a backup. specs/protocol/settlement.md §8.
 //!
-//! The highest voucher of a lane counts. Only the client can have signed it, so neither side has to
-//! believe anything that the other says about its past.
+//! The highest voucher of a channel counts. Only the client can have signed it, so neither side has
+//! to believe anything that the other says about its past.
 
 use super::{Accounts, Applied, Wrong, totals_of};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 use pocketmesh_types::{Credits, Voucher};
 
 impl Accounts {
-    /// Whether a payment does not continue its lane as we know it, but can replace it.
+    /// Whether a payment does not continue its channel as we know it, but can replace it.
     pub fn skips(&self, payment: &Opened) -> bool {
         let (Ok(lane), Ok(totals)) = (self.lane_of(&payment.voucher), totals_of(payment)) else {
             return false;
@@ -24,7 +24,7 @@ impl Accounts {
         }
     }
 
-    /// What a voucher adds to its lane, if the lane may catch up with it. That must cover the
+    /// What a voucher adds to its channel, if the channel may catch up with it. That must cover the
     /// receipts beside it. Otherwise a client could pay with what it had promised already.
     pub fn check_catch_up(&self, payment: &Opened) -> Result<Credits, Wrong> {
         self.check_running()?;

@@ -21,9 +21,9 @@ pub struct Opening {
     pub peer: PeerId,
     /// Everything ever posted to the accounts with it.
     pub sums: Sums,
-    /// Our lanes of vouchers to it.
+    /// Our channels of vouchers to it.
     pub given: Vec<LaneState>,
-    /// Its lanes of vouchers to us.
+    /// Its channels of vouchers to us.
     pub received: Vec<LaneState>,
     /// The peer's newest voucher, sealed.
     pub newest: Option<Bytes>,
@@ -65,7 +65,7 @@ impl Opening {
     }
 }
 
-/// The state of one lane of vouchers.
+/// The state of one channel of vouchers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneState {
     pub lane: u32,
@@ -75,10 +75,10 @@ pub struct LaneState {
     pub receipts: u64,
     /// The peaks of the [`Frontier`] over the ids of its receipts.
     pub peaks: Vec<Hash>,
-    /// The newest root, if the first receipts of the lane were forgotten.
+    /// The newest root, if the first receipts of the channel were forgotten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root: Option<Hash>,
-    /// The amount that the payee has acknowledged. Zero for a lane to us.
+    /// The amount that the payee has acknowledged. Zero for a channel to us.
     pub acknowledged: Credits,
 }
 
@@ -95,7 +95,7 @@ impl LaneState {
         }
     }
 
-    /// The lane, or `None` if no lane can have this state.
+    /// The channel, or `None` if no channel can have this state.
     fn lane(&self) -> Option<Channel> {
         let receipts = Frontier::from_peaks(self.receipts, self.peaks.clone())?;
         Some(Channel::of(self.cumulative, receipts, self.root))

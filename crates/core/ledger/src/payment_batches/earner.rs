@@ -67,7 +67,7 @@ impl Earner {
         }
     }
 
-    /// Whether another execution may begin: not while one slice and the reserve are unpaid.
+    /// Whether another execution may begin: not while one payment batch and the reserve are unpaid.
     pub fn may_begin(&self) -> bool {
         let costliest = self.costliest.map(|work| self.tariff.in_fuel(work));
         self.exposed_tasks() < self.terms.exposure_tasks(costliest)

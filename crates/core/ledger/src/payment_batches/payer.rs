@@ -7,25 +7,25 @@ use alloc::{
 };
 use pocketmesh_types::{Credits, Fuel, Hash, RangeSet, Tariff, TaskIndex, Work, limits, merkle};
 
-/// Numbers the windows of one worker, in order.
+/// Numbers the audit batches of one worker, in order.
 pub type AuditBatchId = u32;
 
-/// Open windows of one lease. The first must become final before later ones are paid.
+/// Open audit batches of one lease. The first must become final before later ones are paid.
 const WINDOWS_MAX: usize = 64;
 
 /// What one lease is owed, and when it is due.
 ///
 /// A result enters the payer in one of three ways:
 ///
-/// - [`accept`](Self::accept): the result was final at once. It is due with the next slice.
-/// - [`deliver`](Self::deliver): the result waits in a window. It is due when the audits drawn from
-///   its part of the window have agreed ([`on_drawn`](Self::on_drawn),
-///   [`on_agreed`](Self::on_agreed)) or the window is final ([`on_final`](Self::on_final)).
-/// - [`defer`](Self::defer): its window is unknown. It is due when the job has ended.
+/// - [`accept`](Self::accept): the result was final at once. It is due with the next payment batch.
+/// - [`deliver`](Self::deliver): the result waits in an audit batch. It is due when the audits
+///   drawn from its part of the audit batch have agreed ([`on_drawn`](Self::on_drawn),
+///   [`on_agreed`](Self::on_agreed)) or the audit batch is final ([`on_final`](Self::on_final)).
+/// - [`defer`](Self::defer): its audit batch is unknown. It is due when the job has ended.
 ///
-/// [`next_due`](Self::next_due) returns one slice after another until nothing more is due. A
-/// returned slice counts as paid. If a claim of the worker is refuted, [`on_invalidated`](Self::on_invalidated)
-/// forfeits all results that are neither final nor paid.
+/// [`next_due`](Self::next_due) returns one payment batch after another until nothing more is due.
+/// A returned payment batch counts as paid. If a claim of the worker is refuted,
+/// [`on_invalidated`](Self::on_invalidated) forfeits all results that are neither final nor paid.
 #[derive(Debug, Clone)]
 pub struct Payer {
     terms: Terms,
@@ -35,13 +35,13 @@ pub struct Payer {
     /// Results that wait for the end of the job.
     deferred: BTreeMap<TaskIndex, Row>,
     due: Due,
-    /// Windows with unpaid results or without a final verdict, oldest first.
+    /// Audit batches with unpaid results or without a final verdict, oldest first.
     windows: VecDeque<AuditBatch>,
     /// The value of all unpaid results.
     owed: Credits,
     /// The most that one result has taken so far.
     costliest: Option<Work>,
-    /// Whether everything payable is due now, although it is less than half a slice.
+    /// Whether everything payable is due now, although it is less than half a payment batch.
     is_flushing: bool,
 }
 
@@ -71,7 +71,8 @@ struct AuditBatch {
     tasks: RangeSet,
     /// The number of draws so far. New results belong to the next draw.
     draws: u32,
-    /// Whether the window takes no more results. Then less than half a slice is due too.
+    /// Whether the audit batch takes no more results. Then less than half a payment batch is due
+    /// too.
     is_closed: bool,
     /// Audits that have not agreed yet, by their draw.
     open: BTreeMap<u32, BTreeSet<TaskIndex>>,
@@ -119,8 +120,8 @@ impl Payer {
         is_new
     }
 
-    /// Takes a result that may still turn out to be wrong, and has no window. Returns whether it was
-    /// taken.
+    /// Takes a result that may still turn out to be wrong, and has no audit batch. Returns whether
+    /// it was taken.
     pub fn defer(&mut self, row: Row) -> bool {
         let is_new = row.is_possible() && !self.has(row.task);
         if is_new {
@@ -131,7 +132,7 @@ impl Payer {
     }
 
     /// Opens `window`, if it is newer than all others. Until it is final it holds back later
-    /// windows, even if none of its results is owed.
+    /// audit batches, even if none of its results is owed.
     pub fn open(&mut self, window: AuditBatchId) {
         let is_next = self.windows.back().is_none_or(|newest| newest.id < window);
         if is_next && self.windows.len() < WINDOWS_MAX {
@@ -139,10 +140,11 @@ impl Payer {
         }
     }
 
-    /// Takes a result into `window`, which must be the newest window or the one after it. The
+    /// Takes a result into `window`, which must be the newest audit batch or the one after it. The
     /// result may still turn out to be wrong.
     ///
-    /// Returns whether it was taken. A task is taken once, and a closed or final window takes none.
+    /// Returns whether it was taken. A task is taken once, and a closed or final audit batch takes
+    /// none.
     pub fn deliver(&mut self, window: AuditBatchId, row: Row) -> bool {
         if !row.is_possible() || self.has(row.task) {
             return false;
@@ -173,9 +175,9 @@ impl Payer {
         }
     }
 
-    /// Records that `audits` were drawn from the window. The results delivered since the previous
-    /// draw are due once all these audits agree. `is_closed` says that the window takes no more
-    /// results.
+    /// Records that `audits` were drawn from the audit batch. The results delivered since the
+    /// previous draw are due once all these audits agree. `is_closed` says that the audit batch
+    /// takes no more results.
     pub fn on_drawn(
         &mut self,
         window: AuditBatchId,
@@ -204,7 +206,7 @@ impl Payer {
         }
     }
 
-    /// Records that a window is final. All its results are due.
+    /// Records that an audit batch is final. All its results are due.
     pub fn on_final(&mut self, window: AuditBatchId) {
         if let Some(window) = self.find(window) {
             window.is_final = true;
@@ -212,7 +214,7 @@ impl Payer {
         self.drop_paid();
     }
 
-    /// Records that the job was stopped. All results that are not void are due.
+    /// Records that the job was stopped. All results that are not invalidated are due.
     pub fn on_stopped(&mut self) {
         self.accepted.append(&mut self.deferred);
         self.windows
@@ -222,8 +224,8 @@ impl Payer {
         self.drop_paid();
     }
 
-    /// Makes everything payable due now, although it is less than half a slice. Called when no more
-    /// results are expected for a while.
+    /// Makes everything payable due now, although it is less than half a payment batch. Called when
+    /// no more results are expected for a while.
     pub fn flush(&mut self) {
         self.is_flushing = true;
     }
@@ -244,8 +246,8 @@ impl Payer {
         void
     }
 
-    /// Removes seats that were paid or forfeited according to the journal. Returns those that were
-    /// here.
+    /// Removes assignments that were paid or forfeited according to the journal. Returns those that
+    /// were here.
     pub fn on_taken(&mut self, tasks: &[(TaskIndex, TaskIndex)]) -> Vec<Row> {
         let mut taken = Vec::new();
         let mut is_left = |row: &Row| {
@@ -265,17 +267,17 @@ impl Payer {
         taken
     }
 
-    /// The next slice that is due, at most as much as one receipt takes. It counts as paid from now
-    /// on.
+    /// The next payment batch that is due, at most as much as one receipt takes. It counts as paid
+    /// from now on.
     ///
-    /// Of the windows that are not final, only the oldest is paid. So at most one window of paid
-    /// results can still turn out void.
+    /// Of the audit batches that are not final, only the oldest is paid. So at most one audit batch
+    /// of paid results can still turn out invalidated.
     pub fn next_due(&mut self) -> Option<PaymentBatch> {
         self.next_due_until(AuditBatchId::MAX)
     }
 
-    /// Like [`next_due`](Self::next_due), but pays no window after `last` unless it is final: the
-    /// worker has an older open window under another lease.
+    /// Like [`next_due`](Self::next_due), but pays no audit batch after `last` unless it is final:
+    /// the worker has an older open audit batch under another lease.
     pub fn next_due_until(&mut self, last: AuditBatchId) -> Option<PaymentBatch> {
         let is_due = self.is_flushing || self.accepted.len() >= self.batch();
         let count = self.due.take(self.accepted.len(), is_due, self.terms);
@@ -290,7 +292,7 @@ impl Payer {
         slice
     }
 
-    /// The oldest window that is not final.
+    /// The oldest audit batch that is not final.
     pub fn oldest_open(&self) -> Option<AuditBatchId> {
         self.windows
             .iter()
@@ -317,8 +319,8 @@ impl Payer {
         Some(slice_of(Some(id), rows))
     }
 
-    /// The number of results that are paid together: half a slice, so that a worker never waits for
-    /// the round trip of a payment.
+    /// The number of results that are paid together: half a payment batch, so that a worker never
+    /// waits for the round trip of a payment.
     fn batch(&self) -> usize {
         self.terms.slice(self.costliest()).div_ceil(2)
     }
@@ -344,7 +346,7 @@ impl Payer {
         self.costliest.map(|work| self.tariff.in_fuel(work))
     }
 
-    /// Whether `task` is unpaid here, or belongs to a window that is not final.
+    /// Whether `task` is unpaid here, or belongs to an audit batch that is not final.
     pub fn has(&self, task: TaskIndex) -> bool {
         self.windows
             .iter()
@@ -353,7 +355,7 @@ impl Payer {
             || self.deferred.contains_key(&task)
     }
 
-    /// Whether everything final is paid and no window is open.
+    /// Whether everything final is paid and no audit batch is open.
     pub fn is_done(&self) -> bool {
         self.windows.is_empty() && self.accepted.is_empty() && self.deferred.is_empty()
     }
@@ -395,7 +397,7 @@ impl AuditBatch {
     }
 
     /// The number of unpaid results, from the first, that may be paid. A result may be paid only
-    /// after the audits drawn from its part of the window agree. So a worker earns nothing for
+    /// after the audits drawn from its part of the audit batch agree. So a worker earns nothing for
     /// results that it never computed.
     fn payable(&self) -> usize {
         if self.is_final {

@@ -1,5 +1,5 @@
 //! The promises of specs/protocol/ledger.md: in whatever order entries arrive, no credit is created
-//! or lost, and no seat is paid twice.
+//! or lost, and no assignment is paid twice.
 
 use pocketmesh_ledger::{
     Accounts, Entry,
@@ -369,7 +369,7 @@ fn pay(payer: &mut Accounts, receipts: Vec<Receipt>) -> Result<Applied, Wrong> {
     payer.apply(&Entry::Paid(payment(payer, receipts)))
 }
 
-/// The refusal of the receipt `at`, for a range of job 0 with a seat that is taken.
+/// The refusal of the receipt `at`, for a range of job 0 with an assignment that is taken.
 fn taken_before(at: usize, start: u32, end: u32) -> Wrong {
     let job = job(0);
     let source = Taken::Before { job, start, end };
@@ -655,7 +655,7 @@ fn moves() -> impl Strategy<Value = Move> {
 
 #[derive(Default)]
 struct Watch {
-    /// Paid or forfeited seats, as (payer, job, payee, task).
+    /// Paid or forfeited assignments, as (payer, job, payee, task).
     seats: BTreeSet<(u8, u8, u8, u32)>,
     newest: BTreeMap<(bool, PeerId, PeerId), Credits>,
 }

@@ -59,7 +59,7 @@ fn receipt_of(slice: &PaymentBatch) -> TaskCharge {
     }
 }
 
-/// Takes all slices that are due, and returns how many tasks each has.
+/// Takes all payment batches that are due, and returns how many tasks each has.
 fn all_due(payer: &mut Payer) -> Vec<u32> {
     std::iter::from_fn(|| payer.next_due().as_ref().map(count)).collect()
 }
@@ -332,14 +332,14 @@ struct Game {
     next: u32,
     window: u32,
     in_window: u32,
-    /// Audits that have not agreed, by window.
+    /// Audits that have not agreed, by audit batch.
     open: BTreeMap<u32, BTreeSet<u32>>,
-    /// Tasks of the newest window since its last draw.
+    /// Tasks of the newest audit batch since its last draw.
     tasks: Vec<u32>,
     /// Vouchers that the client stored but the worker has not received yet. They will arrive.
     under_way: Vec<PaymentBatch>,
     finals: BTreeSet<u32>,
-    /// The number of paid tasks in each window that is not final.
+    /// The number of paid tasks in each audit batch that is not final.
     at_risk: BTreeMap<u32, u32>,
 }
 
@@ -423,7 +423,8 @@ impl Game {
         }
     }
 
-    /// Draws audits from the newest window and perhaps closes it, or makes a closed window final.
+    /// Draws audits from the newest audit batch and perhaps closes it, or makes a closed audit
+    /// batch final.
     fn turn_window(&mut self, rng: &mut TestRng) {
         if self.in_window > 0 && rng.below(3) > 0 {
             let mut audits = std::mem::take(&mut self.tasks);
@@ -473,7 +474,7 @@ fn in_a_hundred_thousand_aborted_leases_neither_side_loses_more_than_agreed() {
             game.step(&mut rng);
         }
         // One of three things ends the lease: the client disappears, the worker disappears, or a
-        // result is wrong and everything that is not final is void.
+        // result is wrong and everything that is not final is invalidated.
         let at_risk: Vec<u32> = game.at_risk.values().copied().collect();
         assert!(
             at_risk.len() <= 1,

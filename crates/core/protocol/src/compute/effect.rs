@@ -76,7 +76,7 @@ pub enum Effect {
     /// Keep the claim that is being handled in its original bytes. If it is refuted later, they are
     /// the evidence.
     KeepClaim { job: JobId, claim: ClaimId },
-    /// Name the largest file of our own job, if it is worth a search for its holders. Answer with
+    /// Name the largest file of our own job, if it is worth a search for its sources. Answer with
     /// [`LargeFileFound`](super::Input::LargeFileFound).
     FindLargeFile { job: JobId, files: Output },
     /// Search the files of which the asker may know for the one that it means. Answer with

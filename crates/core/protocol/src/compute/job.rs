@@ -497,7 +497,7 @@ impl Job {
         }
     }
 
-    /// Puts the results that were delivered into their workers' windows.
+    /// Puts the results that were delivered into their workers' audit batches.
     pub fn take_delivered(&mut self, context: &mut Context) -> Delivered {
         let mut batches: BTreeMap<(BatchId, ClaimId), ClaimResults> = BTreeMap::new();
         let mut has_reopened = false;
@@ -534,7 +534,7 @@ impl Job {
         }
     }
 
-    /// Draws results for audits, from the windows that are due.
+    /// Draws results for audits, from the audit batches that are due.
     pub fn take_draws(&mut self, context: &mut Context) -> Vec<Draw> {
         if !self.life.is_running() || self.audits.plan().target().is_none() {
             return Vec::new();
@@ -644,7 +644,7 @@ impl Job {
         }
     }
 
-    /// Schedules the next check of the leases and the windows, if there are any.
+    /// Schedules the next check of the leases and the audit batches, if there are any.
     fn watch(&self, context: &mut Context) {
         let timer = Timer::Overdue(self.id);
         if !self.roster.is_empty() {
@@ -738,8 +738,8 @@ impl Job {
         }
     }
 
-    /// Pays for all final results, also where they are less than a slice. A result may become
-    /// final after its lease has ended.
+    /// Pays for all final results, also where they are less than a payment batch. A result may
+    /// become final after its lease has ended.
     fn pay_all(&self, context: &mut Context) {
         for lease in self.roster.leases().keys() {
             context.settlement.on_pause(lease);
@@ -818,8 +818,8 @@ impl Job {
         self.vacate_all(context, lease, is_refuted);
     }
 
-    /// Removes the seats of a lease that has ended, and gives their tasks to others. Its claims
-    /// remain valid, unless `is_void` and nothing final relies on them.
+    /// Removes the assignments of a lease that has ended, and gives their tasks to others. Its
+    /// claims remain valid, unless `is_void` and nothing final relies on them.
     fn vacate_all(&mut self, context: &mut Context, lease: LeaseId, is_void: bool) {
         let vacated = self.dismissing().vacate_all(&lease, is_void);
         self.steps(context, &vacated);
@@ -827,8 +827,8 @@ impl Job {
         self.hiring().hurry(context);
     }
 
-    /// We refuted a claim of this worker in another job. What it has delivered for this job is void
-    /// too, even if its lease has ended. Returns whether the job has changed.
+    /// We refuted a claim of this worker in another job. What it has delivered for this job is
+    /// invalidated too, even if its lease has ended. Returns whether the job has changed.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
         let has_left = self.roster.leases_of(&worker).is_empty();
         let has_results = self.audits.has_batch(&worker) || self.reliance.has(&worker);

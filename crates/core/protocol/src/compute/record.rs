@@ -83,7 +83,7 @@ pub enum Record {
         task: TaskIndex,
         checkpoint: Checkpoint,
     },
-    /// Results of one worker were delivered and belong to an audit window. They are not final yet.
+    /// Results of one worker were delivered and belong to an audit batch. They are not final yet.
     Delivered {
         job: JobId,
         window: BatchId,
@@ -92,7 +92,7 @@ pub enum Record {
         claim: ClaimId,
         tasks: Vec<FinalTask>,
     },
-    /// Results of a window were drawn for audits.
+    /// Results of an audit batch were drawn for audits.
     Drawn {
         job: JobId,
         window: BatchId,
@@ -100,18 +100,18 @@ pub enum Record {
         audits: Vec<TaskIndex>,
         /// Whether this peer runs the audits itself. Otherwise other workers do.
         own: bool,
-        /// Whether the window still accepts results.
+        /// Whether the audit batch still accepts results.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         fills: bool,
-        /// Set if the window has closed as part of a pool.
+        /// Set if the audit batch has closed as part of a pool.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         round: Option<Round>,
-        /// Set if the window is cross-checked. Such windows become final in the order of their
-        /// first draws.
+        /// Set if the audit batch is cross-checked. Such audit batches become final in the order of
+        /// their first draws.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         level: Option<Level>,
     },
-    /// Audits of a window agreed with the results.
+    /// Audits of an audit batch agreed with the results.
     Agreed {
         job: JobId,
         window: BatchId,
@@ -120,10 +120,10 @@ pub enum Record {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         checkers: Vec<PeerId>,
     },
-    /// All audits of a window agreed. Its results are final.
+    /// All audits of an audit batch agreed. Its results are final.
     WindowFinal { job: JobId, window: BatchId },
     /// This peer refuted a claim by its own run. With it, all other results that the worker has
-    /// delivered for the job and that are not final become void.
+    /// delivered for the job and that are not final are invalidated.
     Refuted {
         job: JobId,
         task: TaskIndex,
@@ -157,7 +157,7 @@ pub enum Record {
         task: TaskIndex,
     },
     /// A worker broke the protocol, or was hired as a member of our fleet and then removed. All
-    /// results that it has delivered for the job and that are not final become void.
+    /// results that it has delivered for the job and that are not final are invalidated.
     BrokeOff { job: JobId, worker: PeerId },
     /// This worker had computed these results. It is refuted, and so is every other worker that had.
     /// So they are no longer final.
@@ -222,7 +222,7 @@ pub enum Record {
     /// Written by a checkpoint: what the records before it have shown of other peers. It replaces
     /// what follows from any older record that is kept.
     Reputation {
-        /// How audit windows ended.
+        /// How audit batches ended.
         windows: BatchCounts,
         /// In the order in which they were last seen, the most recent one last.
         peers: Vec<Remembered>,

@@ -46,7 +46,7 @@ pub enum Phase {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Counts {
-    /// Seats with a claim or a commitment.
+    /// Assignments with a claim or a commitment.
     pub executions: u64,
     /// Claims refuted by our own run.
     pub refuted: u64,
@@ -58,9 +58,9 @@ pub struct Counts {
     /// Those of them that the checking program has confirmed.
     #[serde(skip_serializing_if = "bytes::is_zero")]
     pub checks: u64,
-    /// Audit windows that became final.
+    /// Audit batches that became final.
     pub windows: u32,
-    /// Audit windows that were voided.
+    /// Audit batches that were invalidated.
     pub voided_windows: u32,
     /// Unused. Stored records have it.
     pub convicted: u32,
@@ -89,26 +89,27 @@ pub struct Summary {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crowd: Option<Census>,
     /// Whether workers checked each other. In a stored middle job without it, each task had
-    /// [two seats](super::jobs::pairs) instead.
+    /// [two assignments](super::jobs::pairs) instead.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_cross_checked: bool,
-    /// Whether some tasks of such a job had only one seat, for lack of independent workers.
+    /// Whether some tasks of such a job had only one assignment, for lack of independent workers.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub was_unpaired: bool,
     /// Whether such a job was begun before an upgrade, and ended after it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_some_pairs: bool,
-    /// How the audit windows of all jobs had ended when this job did.
+    /// How the audit batches of all jobs had ended when this job did.
     pub seen: BatchCounts,
-    /// The share of the seats that a clique of the assumed size gets if it has the fastest workers.
+    /// The share of the assignments that a clique of the assumed size gets if it has the fastest
+    /// workers.
     pub fastest_ppm: u32,
     /// Workers that delivered a result.
     pub workers: u64,
     /// Workers that are distrusted.
     pub caught: u64,
-    /// Seats whose outcome is final.
+    /// Assignments whose outcome is final.
     pub paid: u64,
-    /// What these seats cost, without fees.
+    /// What these assignments cost, without fees.
     pub owed: Credits,
     /// The estimated time on this device alone, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -133,13 +134,13 @@ pub struct WorkerView {
     pub ask: Price,
     /// The price of its last lease.
     pub price: Price,
-    /// Seats with a commitment or a claim.
+    /// Assignments with a commitment or a claim.
     pub done: u64,
     /// Tasks that it holds.
     pub running: usize,
-    /// Seats whose outcome is final.
+    /// Assignments whose outcome is final.
     pub accepted: u64,
-    /// Accepted seats that came late.
+    /// Accepted assignments that came late.
     pub late: u64,
     /// Claims that were refuted, or dropped because of that.
     pub voided: u64,
@@ -153,19 +154,19 @@ pub struct WorkerView {
 /// What a worker has done under a lease.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Service {
-    /// Seats with a commitment or a claim.
+    /// Assignments with a commitment or a claim.
     pub done: u64,
     /// The time that these took, all together.
     pub busy: Duration,
     /// Tasks that it returned unfinished.
     pub returned: u64,
-    /// Seats whose outcome is final.
+    /// Assignments whose outcome is final.
     pub accepted: u64,
-    /// Accepted seats whose claims arrived when the task was already final.
+    /// Accepted assignments whose claims arrived when the task was already final.
     pub late: u64,
     /// Claims that were refuted, or dropped because of that.
     pub voided: u64,
-    /// What it is owed for the accepted seats.
+    /// What it is owed for the accepted assignments.
     pub owed: Credits,
 }
 
@@ -177,7 +178,7 @@ pub struct Sample {
     pub is_own: bool,
 }
 
-/// The number of results in a window.
+/// The number of results in an audit batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchSize {
     /// Each worker's share of the job, within the bounds.

@@ -21,7 +21,7 @@ use pocketmesh_wire::{
     membership::{Fact, Note, Statement},
 };
 
-/// The time that the last entries of an invitation have to reach an officer. *Guess*.
+/// The time that the last entries of an invitation have to reach an admin. *Guess*.
 const ENTRIES_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// Why a command was refused, and what the owner can do.
@@ -86,7 +86,7 @@ pub struct Admin<'a> {
     pub me: PeerId,
     /// The key of the mesh, or that of this device if it is a deputy.
     pub key: &'a Key,
-    /// Whether no member is connected, so that the roll may be out of date.
+    /// Whether no member is connected, so that the member list may be out of date.
     pub is_alone: bool,
 }
 
@@ -185,7 +185,7 @@ impl Admin<'_> {
     }
 
     /// Adds who has entered with each invitation that these statements close before it is used up.
-    /// Any other device of such an invitation has entered without this officer's knowledge.
+    /// Any other device of such an invitation has entered without this admin's knowledge.
     pub fn noting_places(&self, statements: Vec<Statement>) -> Vec<Statement> {
         let closed = statements.iter().filter_map(|it| match it.fact {
             Fact::Removal { ticket, peer } => peer.and(Some(ticket)),
@@ -255,7 +255,7 @@ impl Admin<'_> {
     }
 
     /// A removal closes the device's invitations. That shuts out every device which has used one of
-    /// them without this officer's knowledge.
+    /// them without this admin's knowledge.
     fn check_others_are_known(&self, device: PeerId) -> Result<(), Refusal> {
         let mut open = self.roll.vacancies();
         match open.find(|it| self.is_alone && self.roll.holds(it.ticket, device)) {
@@ -277,7 +277,7 @@ impl Admin<'_> {
         self.close(|it| it.expires + ENTRIES_WITHIN < now)
     }
 
-    /// Withdraws this officer's own invitations for the owners of devices whose theft it has just
+    /// Withdraws this admin's own invitations for the owners of devices whose theft it has just
     /// `heard` of. They are older than that news, and the founder may not have known of them.
     pub fn close_after_thefts(&self, heard: &[Statement]) -> Vec<Statement> {
         let stolen = heard.iter().filter_map(|it| match it.fact {

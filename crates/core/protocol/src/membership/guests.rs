@@ -38,7 +38,7 @@ pub(super) struct Guest {
     pub replaced: Vec<Place>,
 }
 
-/// The roll as one device sees it.
+/// The member list as one device sees it.
 #[derive(Clone, Copy)]
 pub(super) struct Directory<'a> {
     pub roll: &'a MemberList,

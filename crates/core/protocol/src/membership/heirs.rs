@@ -28,7 +28,7 @@ impl<'a> Replacements<'a> {
             let new = self.0.get(&place.id()).copied();
             new.filter(|new| new.owner == place.owner)
         };
-        // An officer could sign a circle.
+        // An admin could sign a circle.
         let chain = core::iter::successors(next(old), |place| next(place));
         chain.take(self.0.len()).find(|place| place.is_valid())
     }
@@ -37,7 +37,7 @@ impl<'a> Replacements<'a> {
 /// The heir of each of the `removed` places' devices. `places` are all, the newest last.
 ///
 /// Without the word of an invitation, the heir is the owner's newest device. That holds only for an
-/// owner who was never removed: in a stored roll, a namesake may have the same id.
+/// owner who was never removed: in a stored member list, a namesake may have the same id.
 pub(super) fn of<'a>(
     roll: &MemberList,
     owners: &Owners,

@@ -1,8 +1,8 @@
 //! All statements of a closed mesh that count. specs/protocol/membership.md §1, §4.
 //!
 //! Each statement has a [`Slot`], and of two for one slot the higher [`Rank`] stays. So peers that
-//! have heard the same statements have the same roll, in whichever order they heard them. Only the
-//! last place of an invitation goes to the first device, until an officer has confirmed one.
+//! have heard the same statements have the same member list, in whichever order they heard them.
+//! Only the last place of an invitation goes to the first device, until an admin has confirmed one.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use core::cmp::Reverse;
@@ -48,7 +48,7 @@ pub struct Place {
     /// Whether the founder or a deputy has signed it.
     pub is_confirmed: bool,
     pub is_removed: bool,
-    /// Whether its entry has crossed the closing of its invitation, and no officer has decided yet.
+    /// Whether its entry has crossed the closing of its invitation, and no admin has decided yet.
     pub is_undecided: bool,
 }
 
@@ -99,7 +99,7 @@ pub struct Vacancy {
 /// Why a statement does not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rejected {
-    /// The roll has it, or a better one.
+    /// The member list has it, or a better one.
     Known,
     /// No honest peer passes such a statement on.
     NotGenuine,
@@ -107,7 +107,7 @@ pub enum Rejected {
     Void(Exclusion),
 }
 
-/// The statements of one mesh. The founder and the deputies are its *officers*.
+/// The statements of one mesh. The founder and the deputies are its *admins*.
 #[derive(Debug)]
 pub struct MemberList {
     mesh: PeerId,
@@ -176,7 +176,7 @@ impl MemberList {
             return Err(Rejected::Known);
         }
         self.check_right(statement).map_err(Rejected::Void)?;
-        // The founder can always dismiss a deputy who has filled the roll, and so make room.
+        // The founder can always dismiss a deputy who has filled the member list, and so make room.
         let of_others = || self.statements.values().filter(|it| it.signer != self.mesh);
         if self.statements.len() >= STATEMENTS_MAX
             && statement.signer != self.mesh
@@ -236,7 +236,7 @@ impl MemberList {
         slots.into_iter().filter_map(|it| self.statements.get(&it))
     }
 
-    /// Drops the entries that no officer will confirm any more.
+    /// Drops the entries that no admin will confirm any more.
     pub fn prune(&mut self) {
         let is_void = |slot: &Slot| match *slot {
             Slot::Place(ticket, peer) => {
@@ -283,7 +283,8 @@ impl MemberList {
                 Some(0) => Err(Exclusion::UsedUp),
                 Some(_) => Ok(()),
             },
-            // A deputy could list that key as a member. Its dismissal would void the whole roll.
+            // A deputy could list that key as a member. Its dismissal would void the whole member
+            // list.
             Fact::Office { peer, .. } if peer == self.mesh => Err(Exclusion::Forged),
             _ if *signer == self.mesh => Ok(()),
             Fact::Office { .. } => Err(Exclusion::Forged),
@@ -342,7 +343,7 @@ impl MemberList {
         note.is_some_and(|it| it.signer == self.mesh)
     }
 
-    /// Whether the officer that has closed an invitation did not know of this place. An expiry has
+    /// Whether the admin that has closed an invitation did not know of this place. An expiry has
     /// no note, and a stored closing may have none. Confirmed places then stay.
     fn has_crossed_closing(&self, ticket: PeerId, peer: PeerId, is_confirmed: bool) -> bool {
         let is_unnoted = || {

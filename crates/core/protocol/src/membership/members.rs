@@ -17,7 +17,7 @@ use pocketmesh_wire::fleet::is_name;
 /// A device of a closed mesh.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// `OWNER/DEVICE`. An officer has signed the first part, so nobody can pass for another owner.
+    /// `OWNER/DEVICE`. An admin has signed the first part, so nobody can pass for another owner.
     pub name: String,
     pub place: Place,
     /// What stands for the prefix of its address.

@@ -24,7 +24,7 @@ pub struct Owner {
 pub struct Owners(BTreeMap<String, Owner>);
 
 impl Owners {
-    /// `places` are all of the roll.
+    /// `places` are all of the member list.
     pub(super) fn of(roll: &MemberList, places: &[Place]) -> Self {
         let mut owners = BTreeMap::<String, Owner>::new();
         for place in places {

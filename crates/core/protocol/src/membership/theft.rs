@@ -52,7 +52,7 @@ impl<'a> Theft<'a> {
                 Fact::Invitation { ticket, .. } if ticket != roll.mesh() => {
                     theft.invited.insert(ticket);
                 }
-                // It may merely have confirmed the guest of another officer.
+                // It may merely have confirmed the guest of another admin.
                 Fact::Member {
                     ticket,
                     peer,

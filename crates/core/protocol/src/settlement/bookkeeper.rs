@@ -51,7 +51,7 @@ struct Receiving {
     opened: Opened,
     /// As its client has signed it.
     voucher: Bytes,
-    /// If the lane catches up with it: what it adds beyond its receipts.
+    /// If the channel catches up with it: what it adds beyond its receipts.
     missing: Option<Credits>,
 }
 
@@ -298,7 +298,8 @@ impl Bookkeeper {
         });
     }
 
-    /// Records that void seats of a worker are forfeited, so that a restart does not pay them.
+    /// Records that invalidated assignments of a worker are forfeited, so that a restart does not
+    /// pay them.
     pub(super) fn forfeit(&mut self, payee: PeerId, job: JobId, void: &RangeSet) {
         let client = self.accounts.me();
         let tasks: Vec<_> = void.ranges().collect();
@@ -314,7 +315,8 @@ impl Bookkeeper {
             payee,
             tasks,
         };
-        // These seats were never paid, so the accounts refuse this only if the journal has failed.
+        // These assignments were never paid, so the accounts refuse this only if the journal has
+        // failed.
         self.record(&entry, content);
     }
 
@@ -323,8 +325,8 @@ impl Bookkeeper {
         self.giving.contains_key(payee)
     }
 
-    /// Whether the seat of this worker at this task is paid, forfeited, or in a payment that is
-    /// being written to the journal.
+    /// Whether the assignment of this worker at this task is paid, forfeited, or in a payment that
+    /// is being written to the journal.
     pub(super) fn is_seat_taken(&self, worker: &PeerId, job: JobId, task: TaskIndex) -> bool {
         let is_named = |charge: &TaskCharge| {
             charge.job == job
@@ -402,7 +404,7 @@ impl Bookkeeper {
         true
     }
 
-    /// Has a client's payment written to the journal. If its lane has to catch up with it,
+    /// Has a client's payment written to the journal. If its channel has to catch up with it,
     /// `missing` is what it adds beyond its receipts.
     pub(super) fn receive(&mut self, payment: Payment, opened: Opened, missing: Option<Credits>) {
         let voucher = payment.voucher.clone();

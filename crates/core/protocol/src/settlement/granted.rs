@@ -37,7 +37,7 @@ struct Paying {
     /// The part of the fee that is still unpaid. The first receipt pays it.
     fee: Credits,
     payer: Payer,
-    /// Void seats that the journal does not yet record as forfeited.
+    /// Invalidated assignments that the journal does not yet record as forfeited.
     void: BTreeSet<TaskIndex>,
     /// Whether it was granted before this start.
     is_inherited: bool,
@@ -83,15 +83,16 @@ impl Granted {
         window: AuditBatchId,
         row: Row,
     ) {
-        // The window counts even if the seat is paid. After a checkpoint, all its seats may be.
+        // The audit batch counts even if the assignment is paid. After a checkpoint, all its
+        // assignments may be.
         if let Some(paying) = self.leases.get_mut(lease) {
             paying.payer.open(window);
         }
         self.take_row(bookkeeper, lease, row, |payer| payer.deliver(window, row));
     }
 
-    /// Registers a result unless its seat is already known. So a seat is paid once, even if its
-    /// result is accepted in two ways or under two leases.
+    /// Registers a result unless its assignment is already known. So an assignment is paid once,
+    /// even if its result is accepted in two ways or under two leases.
     pub(super) fn take_row(
         &mut self,
         bookkeeper: &Bookkeeper,
@@ -159,7 +160,7 @@ impl Granted {
         }
     }
 
-    /// Voids all that the journal said we owe a worker when this peer started.
+    /// Invalidates all that the journal said we owe a worker when this peer started.
     pub(super) fn invalidate_inherited(&mut self, worker: PeerId) {
         let leases = self.leases.values_mut();
         for paying in leases.filter(|paying| paying.worker == worker && paying.is_inherited) {
@@ -240,7 +241,7 @@ impl Granted {
         }
     }
 
-    /// Removes seats that were paid or forfeited before the restart.
+    /// Removes assignments that were paid or forfeited before the restart.
     fn drop_taken(&mut self, job: JobId, worker: PeerId, tasks: &[(TaskIndex, TaskIndex)]) {
         let mut taken = Credits::default();
         for paying in of_job(&mut self.leases, job, Some(worker)) {
@@ -266,7 +267,8 @@ impl Granted {
         core::mem::take(&mut self.unsettled)
     }
 
-    /// Takes the void seats of a worker that the journal does not record yet, by lease.
+    /// Takes the invalidated assignments of a worker that the journal does not record yet, by
+    /// lease.
     pub(super) fn take_invalidated(&mut self, worker: PeerId) -> Vec<(JobId, RangeSet)> {
         self.leases
             .values_mut()
@@ -281,8 +283,8 @@ impl Granted {
     /// Takes what is due to a worker, as receipts for the next voucher.
     pub(super) fn take_due(&mut self, client: PeerId, payee: PeerId, lane: Lane) -> Vec<Receipt> {
         let mut receipts = Vec::new();
-        // specs/protocol/settlement.md §4: a window is paid only when all earlier windows of this
-        // worker in the job are final, whichever of its leases they belong to.
+        // specs/protocol/settlement.md §4: an audit batch is paid only when all earlier audit
+        // batches of this worker in the job are final, whichever of its leases they belong to.
         let mut oldest: BTreeMap<JobId, AuditBatchId> = BTreeMap::new();
         for paying in self.leases.values().filter(|paying| paying.worker == payee) {
             if let Some(open) = paying.payer.oldest_open() {

@@ -12,12 +12,13 @@ use pocketmesh_types::{Bytes, Lane, LeaseId, PaymentAck, PeerId, Voucher};
 /// when the payee connects.
 const RETRANSMIT_INTERVALS_MAX: u32 = 64;
 
-/// Our unacknowledged payments, and the lane that we use with each payee.
+/// Our unacknowledged payments, and the channel that we use with each payee.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     /// At most one payment to each payee. It is resent until the payee acknowledges it.
     sent: BTreeMap<PeerId, Sent>,
-    /// The current lane with each payee. We open only lane 0, but a journal may have later ones.
+    /// The current channel with each payee. We open only channel 0, but a journal may have later
+    /// ones.
     lanes: BTreeMap<PeerId, Lane>,
 }
 
@@ -85,7 +86,7 @@ impl Outgoing {
             .unwrap_or(0)
     }
 
-    /// The current lane with this payee.
+    /// The current channel with this payee.
     pub(super) fn lane(&self, payee: &PeerId) -> Lane {
         self.lanes.get(payee).copied().unwrap_or_default()
     }
@@ -108,7 +109,7 @@ impl Outgoing {
         match (content, entry) {
             (Content::Paid(payment), Entry::Paid(opened)) => self.await_ack(payment, opened),
             (_, Entry::Acknowledged(ack)) => self.on_ack(ack),
-            // A voucher to us names ourselves as its payee, and so changes no lane in use.
+            // A voucher to us names ourselves as its payee, and so changes no channel in use.
             (_, Entry::CaughtUp(opened)) => self.on_caught_up(&opened.voucher),
             (Content::Opening(opening), _) => {
                 if let Some(lane) = opening.given.iter().map(|state| state.lane).max() {
@@ -175,8 +176,8 @@ impl Outgoing {
         }
     }
 
-    /// Our lane has caught up with a voucher. That covers the payment under way, unless this is on
-    /// a later lane.
+    /// Our channel has caught up with a voucher. That covers the payment under way, unless this is
+    /// on a later channel.
     pub(super) fn on_caught_up(&mut self, voucher: &Voucher) {
         if voucher.lane >= self.lane(&voucher.payee) {
             self.lanes.insert(voucher.payee, voucher.lane);

@@ -30,9 +30,9 @@ const UNKNOWN_LEASE_PAYMENTS_MAX: u32 = 1 << 12;
 const LARGE_PAYMENT_TASKS: u64 = 32;
 /// So is a payment for this much work, a second of one core.
 const LARGE_PAYMENT_FUEL: Fuel = Fuel(limits::SLICE_FUEL);
-/// How many smaller payments are accepted from one client. A client pays less than half a slice
-/// only every 10 s, and after a window is drawn once for each audit. It resends a payment that was
-/// not accepted a second later. Guess.
+/// How many smaller payments are accepted from one client. A client pays less than half a payment
+/// batch only every 10 s, and after an audit batch is drawn once for each audit. It resends a
+/// payment that was not accepted a second later. Guess.
 const SMALL_PAYMENTS: Rate = Rate {
     burst: 64,
     per_second: 1,
@@ -57,7 +57,7 @@ pub(super) struct Worker {
     unpaid_fuel: BTreeMap<PeerId, u64>,
     /// How many more payments for unknown leases we accept.
     unknown_lease_payments_left: u32,
-    /// Limits how many payments of less than a slice we accept.
+    /// Limits how many payments of less than a payment batch we accept.
     small_payments: Buckets<PeerId>,
 }
 
@@ -108,10 +108,11 @@ fn first_work(fuel_max: Fuel) -> Work {
     }
 }
 
-/// Checks a payment that does not follow from its lane. Returns what it adds beyond its receipts.
+/// Checks a payment that does not follow from its channel. Returns what it adds beyond its
+/// receipts.
 ///
-/// A voucher may be the highest of its lane, and still add less than its receipts say. Then its sum
-/// counts, and its receipts are removed: they pay for nothing.
+/// A voucher may be the highest of its channel, and still add less than its receipts say. Then its
+/// sum counts, and its receipts are removed: they pay for nothing.
 fn check_skipping(
     accounts: &Accounts,
     payment: &mut Payment,

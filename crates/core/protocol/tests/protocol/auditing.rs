@@ -1,4 +1,4 @@
-//! Audits after delivery: which results become final or void, and who audits them.
+//! Audits after delivery: which results become final or invalidated, and who audits them.
 //! specs/protocol/verification.md §4.
 
 use crate::{
@@ -116,7 +116,7 @@ fn a_liar_is_found_and_its_windows_are_done_again() {
                 [workers[1]].into(),
                 "{by:?} {behaviour:?}"
             );
-            // The first window of a worker is short, so little is lost.
+            // The first batch of a worker is short, so little is lost.
             assert!(
                 counts.voided_windows >= 1 && counts.dropped > 0,
                 "{counts:?}"
@@ -531,8 +531,8 @@ fn audits_are_assigned_however_many_one_worker_has_done() {
 #[test]
 fn a_worker_refuted_in_one_job_loses_its_leases_in_all_jobs() {
     let (mut world, requester, workers) = fast_mesh(16, 4, &[(2, Behaviour::Wrong)]);
-    // Two seats for each task expose the liar at once. The audit windows of the other job would
-    // take longer.
+    // Two assignments for each task expose the liar at once. The audit batches of the other job
+    // would take longer.
     let big = world.submit_plain(requester, &audited_by(Auditors::Mesh, "big", 40_000));
     world.run_for(millis(100));
     assert!(world.has_lease(requester, big, workers[2]));

@@ -80,7 +80,7 @@ fn a_reconnected_worker_is_asked_for_the_same_outputs_as_before() {
         let executions = world.executions("wordy");
         for task in 0..600 {
             let senders = world.brought.keys().filter(|key| key.1 == task).count();
-            // A seat beyond the replicas may attach the outputs too.
+            // An assignment beyond the replicas may attach the outputs too.
             let hedges = executions[&task] as usize - usize::from(replicas);
             assert!((1..=1 + hedges).contains(&senders), "task {task}");
         }
@@ -142,13 +142,13 @@ fn outputs_attached_by_a_liar_do_not_count() {
     }
 }
 
-// One ballot.
+// One task state.
 
 fn worker(number: u8) -> PeerId {
     PeerId([number; 32])
 }
 
-/// Worker `number` takes a seat and commits.
+/// Worker `number` takes an assignment and commits.
 fn bind(ballot: &mut TaskState, number: u8) {
     let stage = Stage::Committed(Hash([number; 32]));
     sit(ballot, number, Instant(0), stage);

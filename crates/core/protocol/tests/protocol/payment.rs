@@ -21,8 +21,8 @@ use pocketmesh_types::{
 use pocketmesh_wire::{Message, message::DeclineReason};
 use std::collections::BTreeMap;
 
-/// The tasks that a requester has paid, by worker. Checks that no seat is paid twice, and that
-/// every record passes an audit.
+/// The tasks that a requester has paid, by worker. Checks that no assignment is paid twice, and
+/// that every record passes an audit.
 fn paid_seats(world: &World, requester: PeerId, job: JobId) -> BTreeMap<PeerId, RangeSet> {
     let mut audit = Audit::new(requester);
     let mut seats: BTreeMap<PeerId, RangeSet> = BTreeMap::new();
@@ -47,7 +47,7 @@ fn paid_seats(world: &World, requester: PeerId, job: JobId) -> BTreeMap<PeerId, 
     seats
 }
 
-/// The number of seats that a requester has paid, and of those that it has accepted.
+/// The number of assignments that a requester has paid, and of those that it has accepted.
 fn paid_and_accepted(world: &World, requester: PeerId, job: JobId) -> (u64, u64) {
     let paid: u32 = paid_seats(world, requester, job)
         .values()
@@ -247,7 +247,7 @@ fn an_unpaid_worker_stops_at_its_limit_and_gives_the_lease_up() {
 /// must also fill it.
 #[test]
 fn workers_with_short_tasks_never_wait_for_a_timer() {
-    // At three times the usual fuel, tasks are still short, and a slice has only 333.
+    // At three times the usual fuel, tasks are still short, and a payment batch has only 333.
     let plain = |replicas| JobSpec {
         args: vec!["{index}".into(), "3".into()],
         ..job("count", 6_000, replicas)

@@ -87,7 +87,7 @@ impl Pair {
     }
 }
 
-/// The seats of a job for which a peer's journal has receipts.
+/// The assignments of a job for which a peer's journal has receipts.
 fn paid_seats(world: &World, peer: PeerId, job: JobId) -> Vec<(PeerId, TaskIndex)> {
     let mut seats = Vec::new();
     for record in &world.host(peer).credit {
@@ -163,7 +163,7 @@ fn after_a_restart_a_claim_beside_another_waits_for_the_audits() {
     let end = world.now() + seconds(600);
     let closes = |it: &compute::Record| matches!(it, compute::Record::Drawn { fills: false, .. });
     assert!(world.run_until(end, |world| world.records(client).any(closes)));
-    // Release df2e8502 gives each task of such a job a second seat.
+    // Release df2e8502 gives each task of such a job a second assignment.
     for record in &mut world.host_mut(client).disk {
         if let Record::Compute(compute::Record::Delivered { worker, tasks, .. }) = record {
             let other = workers[usize::from(*worker == workers[0])];
@@ -183,7 +183,7 @@ fn after_a_restart_a_claim_beside_another_waits_for_the_audits() {
     assert!(paid(&world).is_superset(&seats));
 }
 
-/// The seats whose claims agree with a result that another worker has delivered.
+/// The assignments whose claims agree with a result that another worker has delivered.
 fn beside(world: &World, client: PeerId) -> BTreeSet<(PeerId, TaskIndex)> {
     let mut seats = BTreeSet::new();
     for record in world.records(client) {

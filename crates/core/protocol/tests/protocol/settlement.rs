@@ -815,7 +815,7 @@ fn a_paid_window_holds_back_the_next_until_it_is_final_also_after_a_checkpoint()
             world.client().paid_for(&job)
         };
         assert_eq!(replay(&mut world), cost(0..3));
-        // A checkpoint states the paid seats before the results that they belong to.
+        // A checkpoint states the paid assignments before the results that they belong to.
         let client = world.node(CLIENT);
         client.crash_after_checkpoint();
         assert_eq!(replay(&mut world), cost(0..3));
@@ -899,7 +899,7 @@ fn pay_each_result(seconds: u64) {
     );
 }
 
-/// A payment for one result, by a client whose lane has reached the sum `before`.
+/// A payment for one result, by a client whose channel has reached the sum `before`.
 fn payment_of(client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
     payment_on(Lane(0), client, before, task)
 }
@@ -1022,8 +1022,8 @@ fn clients_that_paid_once_make_room_for_new_ones_and_large_debtors_stay() {
     );
 }
 
-/// Pays one slice under a lease, with the rows that the client reports. Returns how the worker
-/// disputes that, if it does.
+/// Pays one payment batch under a lease, with the rows that the client reports. Returns how the
+/// worker disputes that, if it does.
 fn paid_by_bytes(tariffs: [Tariff; 2], told: impl Fn(Row) -> Row) -> (World, Option<Dispute>) {
     let mut world = World::new(1);
     let (lease, job) = names(0);

@@ -295,7 +295,7 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
     );
 }
 
-// One ballot.
+// One task state.
 
 pub fn outcome(text: &str) -> Outcome {
     let (stdout, empty) = (Output::of(text.as_bytes()), Output::of(b""));
@@ -313,7 +313,7 @@ pub fn lease(number: u8) -> LeaseId {
     LeaseId(Hash([number; 32]))
 }
 
-/// Worker `number` takes a seat under lease `number`.
+/// Worker `number` takes an assignment under lease `number`.
 pub fn sit(ballot: &mut TaskState, number: u8, assigned: Instant, stage: Stage) {
     let seat = Assignment {
         worker: PeerId([number; 32]),
@@ -336,8 +336,8 @@ pub fn ask_terms(wanted: usize, now: Instant) -> AskTerms {
     }
 }
 
-/// A ballot whose seats are in these stages. Seat `n`, from 1 on, belongs to worker `n` under lease
-/// `n`, since second `n`.
+/// A task state whose assignments are in these stages. Assignment `n`, from 1 on, belongs to worker
+/// `n` under lease `n`, since second `n`.
 fn ballot(stages: &[Stage]) -> TaskState {
     let mut ballot = TaskState::default();
     for (number, stage) in (1..).zip(stages) {
@@ -596,7 +596,7 @@ fn one_seat_alone_has_nothing_to_hide() {
     assert!(!Rule::replicas(1).commits_first && Rule::replicas(2).commits_first);
 }
 
-/// A claim of seat 1 on task 5 of the default job.
+/// A claim of assignment 1 on task 5 of the default job.
 fn claim(ballot: &mut TaskState, outcome: Outcome, salt: Option<Hash>) -> Result<(), ClaimError> {
     let row = Claimed {
         task: 5,

@@ -1,8 +1,8 @@
 //! Decides who runs which task, and how many at a time. specs/protocol/jobs.md §4-5, §8.
 //!
 //! Workers pull tasks by finishing others. Which task a worker gets is drawn at random among those
-//! that want a seat, so that two colluding workers cannot arrange to get the same task. For an
-//! audit, the requester draws the worker, and waits for it.
+//! that want an assignment, so that two colluding workers cannot arrange to get the same task. For
+//! an audit, the requester draws the worker, and waits for it.
 
 use super::{
     leases::{absence::Absence, lease::GrantedLease, roster::Roster},
@@ -35,7 +35,7 @@ use core::{cmp::Reverse, time::Duration};
 use pocketmesh_types::{Instant, JobId, JobSpec, LeaseId, TaskIndex, TaskInput, limits};
 use pocketmesh_wire::message::{Assign, Assigned, Reveal};
 
-/// The number of half-seated tasks for each lease from which on they are preferred to new ones.
+/// The number of half-assigned tasks for each lease from which on they are preferred to new ones.
 /// They are the pool for the draw.
 const POOL_PER_LEASE: usize = 4;
 /// Tasks that take longer wait in no device's queue, because another core may be free sooner. A
@@ -226,8 +226,8 @@ impl Assigning<'_> {
         self.course == Some(Course::Onward)
     }
 
-    /// The time after which a task gets a second seat. A native task never does: it may have side
-    /// effects, and two runs may differ.
+    /// The time after which a task gets a second assignment. A native task never does: it may have
+    /// side effects, and two runs may differ.
     pub(crate) fn slow(&self) -> Option<Duration> {
         let may_hedge = Strategy::of(self.spec).is_repeatable;
         self.roster.slow().filter(|_| may_hedge)
@@ -435,8 +435,8 @@ impl Assigning<'_> {
                 }
                 let is_under_way = self.tally.contains(task) || self.second_runs.contains(task);
                 if request.is_own && !is_under_way {
-                    // Its run was queued for a result that is void by now. Without its input, it
-                    // would never leave the queue.
+                    // Its run was queued for a result that is invalidated by now. Without its
+                    // input, it would never leave the queue.
                     self.own_runs.withdraw(task);
                 }
                 self.parts.keep(task, input, request.is_own, is_under_way);
@@ -457,7 +457,7 @@ impl Assigning<'_> {
         is_any_gone.then_some(hopeless)
     }
 
-    /// Whether a worker still waits for the task of one of its seats.
+    /// Whether a worker still waits for the task of one of its assignments.
     fn awaits(&self, task: TaskIndex, lease: &LeaseId) -> bool {
         let seat = self.tally.assignment(task, lease);
         seat.is_some_and(|seat| seat.stage == Stage::Running)
@@ -644,8 +644,8 @@ impl Assigning<'_> {
         )
     }
 
-    /// Whether the budget covers all seats of a new task, in addition to the seats that other tasks
-    /// still want.
+    /// Whether the budget covers all assignments of a new task, in addition to the assignments that
+    /// other tasks still want.
     fn affords_new(&self, context: &Context, lease: &LeaseId) -> bool {
         let wanted = (self.tally.wanting().len() + 1).saturating_mul(self.tally.replicas());
         !self.budget.is_limited() || self.affordable(context, lease) >= wanted
@@ -654,8 +654,8 @@ impl Assigning<'_> {
     /// The next task for a worker: the first of these that exists.
     ///
     /// 1. An audit that it was drawn for.
-    /// 2. A new task, while few tasks want another seat.
-    /// 3. A task that wants another seat, drawn at random.
+    /// 2. A new task, while few tasks want another assignment.
+    /// 3. A task that wants another assignment, drawn at random.
     /// 4. A new task.
     fn pick(
         &mut self,
@@ -709,11 +709,11 @@ impl Assigning<'_> {
         }
     }
 
-    /// Draws a task that wants another seat.
+    /// Draws a task that wants another assignment.
     ///
     /// A draw considers only some tasks. Once one has failed, all are searched in order, and
-    /// `searched` says how far. A worker that took new tasks instead could use up its open seats,
-    /// and so could its partners: all would wait for each other.
+    /// `searched` says how far. A worker that took new tasks instead could use up its open
+    /// assignments, and so could its partners: all would wait for each other.
     fn draw(
         &self,
         context: &mut Context,
@@ -733,8 +733,9 @@ impl Assigning<'_> {
         found
     }
 
-    /// Whether a worker may have a seat in a task. A task has at most one for each peer and each
-    /// public prefix, and nobody audits itself. An audit counts the seats that it audits.
+    /// Whether a worker may have an assignment in a task. A task has at most one for each peer and
+    /// each public prefix, and nobody audits itself. An audit counts the assignments that it
+    /// audits.
     pub(super) fn may_assign(&self, task: TaskIndex, lease: &LeaseId) -> bool {
         let (Some(ballot), Some(granted)) = (self.tally.get(task), self.roster.get(lease)) else {
             return false;
@@ -786,7 +787,7 @@ impl Assigning<'_> {
     }
 }
 
-/// Gives a worker a seat in a task. Its lease and the task's ballot must agree on that.
+/// Gives a worker an assignment in a task. Its lease and the task's state must agree on that.
 pub fn assign(
     roster: &mut Roster,
     tally: &mut Tally,
@@ -800,7 +801,7 @@ pub fn assign(
     }
 }
 
-/// Removes that seat from both.
+/// Removes that assignment from both.
 pub fn unassign(
     roster: &mut Roster,
     tally: &mut Tally,

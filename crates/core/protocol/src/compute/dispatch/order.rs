@@ -11,8 +11,8 @@
 use alloc::vec::Vec;
 use pocketmesh_types::{RangeSet, TaskIndex};
 
-/// The number of tasks that are shuffled together: more than the windows of most jobs hold, in a
-/// quarter of a MiB.
+/// The number of tasks that are shuffled together: more than the audit batches of most jobs hold,
+/// in a quarter of a MiB.
 const BLOCK: u32 = 1 << 16;
 
 /// A shuffled order of a job's tasks, of which one block is kept at a time.

@@ -58,7 +58,7 @@ impl Assigning<'_> {
         }
     }
 
-    /// Takes the seats that workers cannot fill because they are in too few groups: those of
+    /// Takes the assignments that workers cannot fill because they are in too few groups: those of
     /// replicas, and at the end of the job those of hedges.
     fn stand_in(&mut self, context: &Context) {
         let census = self.audits.plan().census();
@@ -112,8 +112,8 @@ impl Assigning<'_> {
 
     /// Frees workers that wait for each other, by running some of their tasks here.
     ///
-    /// If the partners of several workers leave, each of them may have too many open seats to take
-    /// one beside another.
+    /// If the partners of several workers leave, each of them may have too many open assignments to
+    /// take one beside another.
     pub fn break_deadlock(&mut self, now: Instant) {
         let workers = || self.roster.employed().map(|(_, granted)| granted);
         let waits = |granted: &GrantedLease| {
@@ -286,7 +286,8 @@ impl Assigning<'_> {
         running.chain(queued).max()
     }
 
-    /// The expected time until a seat's result is final, if a task takes `here` on this device.
+    /// The expected time until an assignment's result is final, if a task takes `here` on this
+    /// device.
     fn time_left(
         &self,
         now: Instant,

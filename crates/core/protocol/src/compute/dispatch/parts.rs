@@ -77,7 +77,8 @@ impl Parts {
 
     /// Defines the input of a check, unless its number had one before. Returns whether it did.
     ///
-    /// With a second input, a late run or claim about a void result could confirm the next one.
+    /// With a second input, a late run or claim about an invalidated result could confirm the next
+    /// one.
     pub fn add_check(&mut self, check: Check) -> bool {
         let is_new = self.checked.insert(check.number);
         if is_new {

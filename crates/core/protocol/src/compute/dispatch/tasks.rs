@@ -168,7 +168,8 @@ impl Tasks {
         }
     }
 
-    /// The result of a task is final, because its window is, or because a replayed record says so.
+    /// The result of a task is final, because its audit batch is, or because a replayed record says
+    /// so.
     pub fn make_final(&mut self, task: TaskIndex) {
         self.finals.insert(task);
     }

@@ -85,7 +85,8 @@ impl Job {
         attached: Vec<Bytes>,
     ) {
         let tasks = claim.results.iter().map(|row| row.task);
-        // A native task may have been given before a restart. Without a seat, its claim is ignored.
+        // A native task may have been given before a restart. Without an assignment, its claim is
+        // ignored.
         if self.strategy.is_resumable || self.check_given(context, claim.lease, tasks) {
             self.measure_line(context, claim);
             self.take_claim(context, id, claim, attached);
@@ -314,7 +315,7 @@ impl Job {
         };
         let job = self.id;
         context.reputation.failed(worker);
-        // Nothing waits for this record. If it is lost, the results that it voids are audited
+        // Nothing waits for this record. If it is lost, the results that it invalidates are audited
         // again.
         context.store(Record::BrokeOff { job, worker });
         self.end_as_refuted(context, worker);
@@ -339,7 +340,7 @@ impl Job {
         }
     }
 
-    /// Voids what a worker has delivered, and gives it no more tasks.
+    /// Invalidates what a worker has delivered, and gives it no more tasks.
     pub fn exclude(&mut self, context: &mut Context, worker: PeerId) {
         // This comes first, so that the worker does not get its own tasks again.
         self.roster.exclude(worker);
@@ -464,8 +465,8 @@ impl Job {
     }
 
     /// Workers that claimed this outcome were asked for its outputs, and did not deliver. They lose
-    /// their seats, and those that are connected lose their leases. A shortage on either side is no
-    /// fault: the task only runs again.
+    /// their assignments, and those that are connected lose their leases. A shortage on either side
+    /// is no fault: the task only runs again.
     fn on_undelivered(
         &mut self,
         context: &mut Context,
@@ -787,7 +788,7 @@ impl Job {
     }
 
     /// We have run a task whose result is held. Either the result is right, or all results of its
-    /// worker that are not final become void.
+    /// worker that are not final are invalidated.
     fn on_audited_here(&mut self, context: &mut Context, task: TaskIndex, own: Outcome) {
         let Some(&held) = self.audits.get(task) else {
             return;

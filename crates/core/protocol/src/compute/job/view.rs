@@ -213,7 +213,7 @@ impl<'a> JobView<'a> {
     }
 
     /// What its next cross-checks are sized for. Before the first and after the job's end, that is
-    /// the whole job without voids.
+    /// the whole job without invalidations.
     pub fn level(self) -> Level {
         self.0.estimating().level()
     }
@@ -393,7 +393,7 @@ impl<'a> JobView<'a> {
 
     /// A job's progress.
     pub fn progress(self) -> Progress {
-        // After the end, only late seats still run.
+        // After the end, only late assignments still run.
         let is_running = |ballot: &TaskState| match self.phase() {
             Phase::Over(_) => ballot.running_since().is_some(),
             _ if self.is_paused() || self.strategy().uses_queue => {

@@ -70,7 +70,8 @@ impl Decisions {
             };
             self.0.insert(record, draw);
         }
-        // These precede the end of their windows, so a restart knows who has confirmed a result.
+        // These precede the end of their audit batches, so a restart knows who has confirmed a
+        // result.
         for agreement in job.auditing().take_agreed() {
             context.store(Record::Agreed {
                 job: id,

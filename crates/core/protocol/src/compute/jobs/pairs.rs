@@ -1,4 +1,4 @@
-//! Reads stored middle jobs whose tasks had two seats instead of cross-checks.
+//! Reads stored middle jobs whose tasks had two assignments instead of cross-checks.
 //! specs/protocol/verification.md §1.
 //!
 //! No new result is accepted in this way. The reports of such jobs must keep their weaker bound.
@@ -6,7 +6,7 @@
 use crate::compute::status::Summary;
 use pocketmesh_types::Regime;
 
-/// Which results of a job were accepted because two seats agreed.
+/// Which results of a job were accepted because two assignments agreed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Paired {
     None,

@@ -97,7 +97,7 @@ impl Life {
         self.closed_at
     }
 
-    /// How the audit windows of all jobs had ended when this one did. Later jobs do not change its
+    /// How the audit batches of all jobs had ended when this one did. Later jobs do not change its
     /// error bound.
     pub fn seen_at_end(&self) -> Option<BatchCounts> {
         self.seen_at_end

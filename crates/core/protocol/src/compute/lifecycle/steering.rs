@@ -1,7 +1,7 @@
 //! How a job pauses, goes on, and ends before its last task. specs/protocol/jobs.md §6.
 //!
-//! Results are paid before they are final. So a job that stops closes its windows, and waits for
-//! their audits.
+//! Results are paid before they are final. So a job that stops closes its audit batches, and waits
+//! for their audits.
 
 use super::life::Life;
 use crate::{
@@ -120,11 +120,12 @@ impl Steering<'_> {
                 || ballots.any(|ballot| has_begun(ballot) && !ballot.is_settled()))
     }
 
-    /// Whether all windows close now, however few results they have.
+    /// Whether all audit batches close now, however few results they have.
     pub fn closes_batches(&self) -> bool {
         match self.life.course() {
             Some(Course::Paused) => self.is_quiet(),
-            // Tasks under way are not waited for. Those that end during the audits share a window.
+            // Tasks under way are not waited for. Those that end during the audits share an audit
+            // batch.
             Some(Course::Ending(_)) => !self.audits.is_behind(),
             Some(Course::Onward) | None => false,
         }

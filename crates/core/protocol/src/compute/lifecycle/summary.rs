@@ -131,7 +131,8 @@ impl Summing<'_> {
         rows.into_values().collect()
     }
 
-    /// The cost of each seat in the last results, which go to disk together with the job's end.
+    /// The cost of each assignment in the last results, which go to disk together with the job's
+    /// end.
     fn about_to_be_accepted(&self) -> impl Iterator<Item = Credits> {
         let ballots = self.tally.task_states().iter();
         let last =

@@ -236,7 +236,7 @@ impl Waiting<'_> {
         }
     }
 
-    /// Only denied peers could take the missing seats.
+    /// Only denied peers could take the missing assignments.
     fn denial(&self, context: &Context) -> Option<WaitReason> {
         let is_free = |peer: &&PeerId| {
             self.roster.accepts(context.now, peer)

@@ -196,7 +196,7 @@ impl Hiring<'_> {
         false
     }
 
-    /// Seeks holders among all neighbours, and asks for their prices if the job needs no draw.
+    /// Seeks sources among all neighbours, and asks for their prices if the job needs no draw.
     /// Returns whether its first offer waits for answers.
     fn delays_offer(&mut self, context: &mut Context, seats: usize) -> bool {
         if !self.state.sources.may_exist() || !self.state.market.history().is_empty() {

@@ -26,7 +26,7 @@ pub struct Sources {
     answers: BTreeMap<PeerId, Answer>,
     /// When the job stops waiting for the missing answers.
     deadline: Instant,
-    /// The holders whose prices are awaited. `None` until the job has asked for any.
+    /// The sources whose prices are awaited. `None` until the job has asked for any.
     invited: Option<Vec<PeerId>>,
 }
 
@@ -68,7 +68,7 @@ impl Sources {
         self.file != File::Small
     }
 
-    /// Asks the `candidates` that were not asked yet, unless `enough` of them are known as holders.
+    /// Asks the `candidates` that were not asked yet, unless `enough` of them are known as sources.
     /// The first call only has the driver read the list of files.
     pub fn seek(
         &mut self,
@@ -163,7 +163,7 @@ impl Sources {
             && (has_said || context.reputation.deliveries().rank(*peer, spec) < u128::MAX)
     }
 
-    /// The holders of which a worker may learn. What members have stays in the fleet.
+    /// The sources of which a worker may learn. What members have stays in the fleet.
     pub fn named_to(&self, worker: PeerId, is_member: bool) -> Vec<PeerId> {
         self.answers
             .iter()
@@ -173,7 +173,7 @@ impl Sources {
             .collect()
     }
 
-    /// Whether holders were asked for their prices. A job does that once.
+    /// Whether sources were asked for their prices. A job does that once.
     pub fn were_invited(&self) -> bool {
         self.invited.is_some()
     }
@@ -182,7 +182,7 @@ impl Sources {
         self.invited = Some(holders);
     }
 
-    /// Returns the invited holders to the first caller.
+    /// Returns the invited sources to the first caller.
     pub fn take_invited(&mut self) -> Vec<PeerId> {
         self.invited
             .as_mut()

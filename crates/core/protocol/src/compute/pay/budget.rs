@@ -6,7 +6,8 @@ use pocketmesh_types::{
     Credits, Fuel, Instant, JobSpec, PerGib, Price, Work, credits::Tariff, limits,
 };
 
-/// The time between two payments of everything that is due, even if it is less than a slice. Guess.
+/// The time between two payments of everything that is due, even if it is less than a payment
+/// batch. Guess.
 const PAY_AGAIN: Duration = Duration::from_secs(10);
 
 /// The terms of payment in our leases.
@@ -115,8 +116,8 @@ impl Budget {
         u32::try_from(further).unwrap_or(u32::MAX).saturating_add(1)
     }
 
-    /// Whether to pay workers now even for less than a slice. Otherwise a worker with long tasks
-    /// would wait too long for its pay.
+    /// Whether to pay workers now even for less than a payment batch. Otherwise a worker with long
+    /// tasks would wait too long for its pay.
     pub fn is_pay_day(&mut self, now: Instant) -> bool {
         let is_due = now.since(self.paid_at) >= PAY_AGAIN;
         if is_due {

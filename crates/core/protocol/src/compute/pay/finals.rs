@@ -44,9 +44,9 @@ const RANGES_PER_RECORD: usize = 4_096;
 /// The part of a job that makes results final, borrowed for one step.
 ///
 /// First, the outputs of a decided task must be here. Then its result goes to disk, either as final
-/// or, if it may be audited, as part of a window. Once the result is final, we owe a payment to
-/// each worker that agrees with it, and tell it so. The task is forgotten when all of its workers
-/// have answered and are paid. This part never decides a task, and never ends a lease.
+/// or, if it may be audited, as part of an audit batch. Once the result is final, we owe a payment
+/// to each worker that agrees with it, and tell it so. The task is forgotten when all of its
+/// workers have answered and are paid. This part never decides a task, and never ends a lease.
 #[derive(Debug)]
 pub struct Finals<'a> {
     pub(crate) job: JobId,
@@ -230,7 +230,7 @@ impl Finals<'_> {
         context.notify(Event::NotDeterministic { job, task });
         // The first run of a check may have confirmed a result.
         let task = self.spec.checked_by(task).unwrap_or(task);
-        // With its ballot, the task would keep the outcome that is settled.
+        // With its state, the task would keep the outcome that is settled.
         self.forget(task);
         let why = b"two runs on this device had different outcomes: test its hardware\n";
         self.give_up(task, Some(Bytes(why.into())));
@@ -313,7 +313,8 @@ impl Finals<'_> {
         self.pay(context, tasks, false);
     }
 
-    /// The record of a final window is on disk. Pays its worker, and the workers that audited it.
+    /// The record of a final audit batch is on disk. Pays its worker, and the workers that audited
+    /// it.
     pub fn on_batch_stored(&mut self, context: &mut Context, id: BatchId, window: &AuditBatch) {
         let owner = window.owner();
         context.settlement.on_final(self.job, owner, id.0);
@@ -334,7 +335,7 @@ impl Finals<'_> {
             .filter(|task| self.tally.contains(*task))
             .collect();
         self.pay(context, &audited, false);
-        // Under a lease that has ended, no further result will fill a slice.
+        // Under a lease that has ended, no further result will fill a payment batch.
         for lease in self.roster.ended_of(&owner) {
             context.settlement.on_pause(lease);
         }
@@ -363,7 +364,7 @@ impl Finals<'_> {
         results
     }
 
-    /// Counts a result that is final without a window.
+    /// Counts a result that is final without an audit batch.
     fn count_decided(&mut self, task: &FinalTask) {
         self.counts.unclaimed += u64::from(task.workers.is_empty());
         if let Some(worker) = task.trusted {
@@ -634,7 +635,7 @@ impl Finals<'_> {
         }
     }
 
-    /// A window was final.
+    /// An audit batch was final.
     pub fn restore_batch(&mut self, context: &mut Context, id: BatchId) {
         let Some(window) = self.audits.remove(id) else {
             return;

@@ -3,6 +3,8 @@
 //! A result is [`pending`] in one of its worker's [`batches`]. When that closes, alone or in one of
 //! the [`pools`], [`sampling`] draws as many results as [`sizing`] asks for, and their [`auditors`].
 //! For a job with a checking program, [`program_runs`] audits by the [`program_rules`].
+//!
+//! The journal and the API call an audit batch a `window`.
 
 pub(crate) mod ages;
 pub mod auditors;

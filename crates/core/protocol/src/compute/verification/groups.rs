@@ -72,12 +72,13 @@ impl Census {
         self.workers - self.largest
     }
 
-    /// Whether one group is so large that the others cannot audit its windows. A lone worker is such a group.
+    /// Whether one group is so large that the others cannot audit its batches. A lone worker is
+    /// such a group.
     pub fn is_lopsided(self) -> bool {
         self.largest > CHECKED_PER_OUTSIDER * self.outsiders()
     }
 
-    /// Whether there are workers for this many seats of a task, but too few groups.
+    /// Whether there are workers for this many assignments of a task, but too few groups.
     pub fn lacks_groups(self, seats: usize) -> bool {
         self.groups < seats && seats <= self.workers
     }

@@ -30,26 +30,26 @@ const SMALL_MAX: Duration = Duration::from_secs(60);
 /// From this number of workers on, others audit. With fewer, hardly any worker is not audited
 /// itself.
 const AUDITORS_MIN: usize = 4;
-/// From this number of workers on, a pool needs no more audits than their windows would alone.
+/// From this number of workers on, a pool needs no more audits than their batches would alone.
 const POOLED_WORKERS_MIN: usize = 5;
 /// A job with a checking program may be limited to fewer workers, to keep audits cheap, but never
 /// to fewer than this. Guess.
 const WORKERS_ENOUGH: usize = 16;
-/// With this many results for each audit, windows serve better than cross-checks, which a single
+/// With this many results for each audit, batches serve better than cross-checks, which a single
 /// cheat makes dearer for all workers. Guess.
 const RESULTS_PER_AUDIT_ENOUGH: u32 = 4;
 /// A big job takes no more workers than leave it this many results for each audit.
 const RESULTS_PER_AUDIT_MIN: u32 = 2;
 /// Results that are held for a job at once: some 200 bytes each.
 const HELD_MAX: u32 = 1 << 20;
-/// Of the wrong results that a job may accept, one in this many is reserved for windows that are
+/// Of the wrong results that a job may accept, one in this many is reserved for batches that are
 /// too short for audits by others.
 const SHORT_PART: u32 = 10;
 
-/// The worker of a window, as far as its audits depend on it.
+/// The worker of a batch, as far as its audits depend on it.
 #[derive(Debug, Clone, Copy)]
 pub struct Owner {
-    /// How many times as fast as the average of the others it has filled the window.
+    /// How many times as fast as the average of the others it has filled the batch.
     pub pace: f64,
     /// The greatest chance that a worker which is drawn for an audit confirms its lies.
     pub friends: Ppm,
@@ -60,7 +60,7 @@ pub struct Owner {
 /// How a job is checked depends on its [`Regime`], which is chosen when the first auction has
 /// brought workers. A small job may turn out to take too long to be run here, and then
 /// [outgrows](Self::outgrow) its regime. For jobs with a [`Target`], the plan says how many results
-/// a window has and how many of them are audited, so that the share of wrong results stays below
+/// a batch has and how many of them are audited, so that the share of wrong results stays below
 /// the target. It computes, and knows of workers only their [`Census`].
 #[derive(Debug, Clone)]
 pub struct AuditPlan {
@@ -83,7 +83,7 @@ pub struct AuditPlan {
     has_delegated: bool,
     /// The largest number of leases with which audits stay cheap.
     leases_max: usize,
-    /// The average number of wrong results accepted from short windows so far, at worst.
+    /// The average number of wrong results accepted from short batches so far, at worst.
     wrong_in_short: f64,
 }
 
@@ -120,7 +120,7 @@ impl AuditPlan {
         self.answer_risk
     }
 
-    /// Whether its windows are cross-checked. If every result needs a check, that also holds
+    /// Whether its batches are cross-checked. If every result needs a check, that also holds
     /// before workers have come.
     pub fn is_cross_checked(&self) -> bool {
         self.regime == Regime::Middle || (self.answer_risk.is_some() && !self.has_check)
@@ -161,7 +161,7 @@ impl AuditPlan {
         if census.workers + census.debtors == 0 || census == self.census {
             return;
         }
-        // Idle workers leave while the last tasks run, and their windows still need the pool.
+        // Idle workers leave while the last tasks run, and their batches still need the pool.
         self.keeps_pools = self.is_pooled() && census.workers < POOLED_WORKERS_MIN;
         self.census = census;
         if self.is_provisional && !self.keeps_pools {
@@ -169,7 +169,7 @@ impl AuditPlan {
         }
     }
 
-    /// Which results rely on a second seat.
+    /// Which results rely on a second assignment.
     pub fn paired(&self) -> Paired {
         self.paired
     }
@@ -184,7 +184,7 @@ impl AuditPlan {
         self.regime = Regime::Middle;
     }
 
-    /// Whether windows are to close in [pools].
+    /// Whether batches are to close in [pools].
     pub fn is_pooled(&self) -> bool {
         self.regime == Regime::Big && !self.checks_all() && (self.suits_pools() || self.keeps_pools)
     }
@@ -206,7 +206,8 @@ impl AuditPlan {
         self.suits_pools() || self.keeps_pools || self.lacks_auditors()
     }
 
-    /// Whether the workers may not audit each other's windows, because too few of them are independent.
+    /// Whether the workers may not audit each other's batches, because too few of them are
+    /// independent.
     fn lacks_auditors(&self) -> bool {
         let are_few = self.census.is_lopsided() || self.census.outsiders() + 1 < AUDITORS_MIN;
         self.census.has_crowd() && are_few
@@ -291,7 +292,7 @@ impl AuditPlan {
             && expected.is_some_and(|expected| expected > SMALL_MAX)
     }
 
-    /// The job is too large to be run here. Workers cross-check it, unless windows or pools cost
+    /// The job is too large to be run here. Workers cross-check it, unless batches or pools cost
     /// less, or too few of the workers are independent.
     pub fn outgrow(&mut self, seen: BatchCounts, workers: usize) {
         let target = self.target().unwrap_or_default();
@@ -392,8 +393,8 @@ impl AuditPlan {
         Checks { by_workers, here }
     }
 
-    /// Finds the largest number of workers with which the audits of windows stay cheap, after the
-    /// windows that were `seen` so far.
+    /// Finds the largest number of workers with which the audits of batches stay cheap, after the
+    /// batches that were `seen` so far.
     pub fn share_out(&mut self, seen: BatchCounts) {
         let Some(target) = self.target() else {
             return;
@@ -413,7 +414,7 @@ impl AuditPlan {
         self.leases_max = most;
     }
 
-    /// The number of leases that the job may have. Only a job that must keep its windows is
+    /// The number of leases that the job may have. Only a job that must keep its batches is
     /// limited, and only if workers audit them.
     pub fn leases_max(&self) -> usize {
         let holds = if self.has_check {
@@ -431,23 +432,23 @@ impl AuditPlan {
         }
     }
 
-    /// The number of results in a window if this many workers share the job.
+    /// The number of results in a batch if this many workers share the job.
     pub fn batch_size(&self, workers: u32) -> BatchSize {
         let most = (HELD_MAX / workers.max(1)).clamp(1, limits::WINDOW_RESULTS_MAX);
         let usual = (self.tasks / workers.max(1)).clamp(1, most);
         BatchSize { usual, most }
     }
 
-    /// The number of results with which a window is full. `untouched` is the number of tasks that
+    /// The number of results with which a batch is full. `untouched` is the number of tasks that
     /// no worker was given yet.
     ///
-    /// Audits cost less for each result in a larger window, so it closes as late as possible. But
+    /// Audits cost less for each result in a larger batch, so it closes as late as possible. But
     /// what is left for the next one must be worth its audits.
     pub fn full_batch(&self, workers: usize, untouched: u32) -> u32 {
         let workers = u32::try_from(workers.max(1)).unwrap_or(u32::MAX);
         let BatchSize { usual, most } = self.batch_size(workers);
-        // A fast worker takes most of what is left. Its window must not grow so large that a void
-        // delays the job.
+        // A fast worker takes most of what is left. Its batch must not grow so large that an
+        // invalidation delays the job.
         if untouched / workers < usual / 2 {
             most.min(2 * usual)
         } else {
@@ -487,7 +488,7 @@ impl AuditPlan {
         target: Target,
         owner: Owner,
     ) -> Sample {
-        // After a restart, a short window may be one of a small job.
+        // After a restart, a short batch may be one of a small job.
         let may_be_small =
             self.regime == Regime::Unknown && (results as usize) < BIG_TASKS_PER_WORKER;
         if self.checks_all() || (self.has_check && may_be_small) {
@@ -519,7 +520,7 @@ impl AuditPlan {
         self.regime == Regime::Big && !self.lacks_auditors() && is_by_others(workers, target)
     }
 
-    /// The target with the share of saboteurs among the auditors of a window, and the share of all
+    /// The target with the share of saboteurs among the auditors of a batch, and the share of all
     /// results that saboteurs deliver if they are as fast as its owner.
     fn threat(&self, seen: BatchCounts, target: Target, owner: Owner) -> (sizing::Target, Ppm) {
         let aim = aim(seen, target);
@@ -533,12 +534,12 @@ impl AuditPlan {
         (among_auditors, sizing::delivered_by(leases, owner.pace))
     }
 
-    /// Whether others may audit a window, although its error is above the target even if they run
+    /// Whether others may audit a batch, although its error is above the target even if they run
     /// all of it once more.
     ///
-    /// Such windows occur at the end of a job, when a void has left a few results to each worker.
-    /// The requester could hardly run all of them. So their errors are counted, and may reach a
-    /// small part of what the whole job may have.
+    /// Such batches occur at the end of a job, when an invalidation has left a few results to each
+    /// worker. The requester could hardly run all of them. So their errors are counted, and may
+    /// reach a small part of what the whole job may have.
     pub fn may_be_short(
         &mut self,
         seen: BatchCounts,

@@ -1,8 +1,8 @@
 //! Decides the outcome of a task from what workers claim. specs/protocol/verification.md.
 //!
-//! A [`TaskState`] records what is known about one task: the workers' seats, their commitments and
-//! claims, and the outcome of our own run. A [`Rule`] looks at a ballot and returns the next
-//! [`Step`].
+//! A [`TaskState`] records what is known about one task: the workers' assignments, their
+//! commitments and claims, and the outcome of our own run. A [`Rule`] looks at a task state and
+//! returns the next [`Step`].
 //!
 //! Everything here is pure: it sends nothing, and knows neither time nor randomness.
 
@@ -34,7 +34,7 @@ pub enum Step {
 /// How many claims make an outcome, and how they are made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    /// The number of seats that must agree. If they differ, our own run decides.
+    /// The number of assignments that must agree. If they differ, our own run decides.
     pub seats: u8,
     /// Whether our own run must confirm them in any case.
     pub confirms: bool,
@@ -43,8 +43,8 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// A fixed number of seats. With more than one, workers commit first, so that none can copy
-    /// another.
+    /// A fixed number of assignments. With more than one, workers commit first, so that none can
+    /// copy another.
     pub fn replicas(seats: u8) -> Self {
         Self {
             seats,
@@ -82,7 +82,7 @@ impl Rule {
     /// 9. Too many of the committed workers are lost, so later ones could copy a revealed claim:
     ///    run the task here.
     /// 10. Enough claims agree: decide, or first confirm them by our own run if the rule says so.
-    /// 11. There are too few claims: add a seat if one is missing, else wait.
+    /// 11. There are too few claims: add an assignment if one is missing, else wait.
     pub fn step(&self, ballot: &TaskState) -> Step {
         match ballot.audit() {
             Some(audit) => step_of_audit(ballot, &audit),

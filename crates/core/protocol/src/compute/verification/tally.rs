@@ -23,24 +23,24 @@ pub const OWN_FAILURES_MAX: u8 = 2;
 /// The number of tasks that one draw considers.
 const DRAWS_MAX: usize = 256;
 
-/// The ballots of a job's tasks, and which of them want another seat.
+/// The states of a job's tasks, and which of them want another assignment.
 ///
-/// A task has a [`TaskState`] from its first seat until it is final and all its workers were paid.
-/// The [`Rule`] decides what a ballot needs next. After a change, [`rate`](Self::rate) notes
-/// whether that is another seat. A seat for an audit is kept apart, because its worker is
-/// [drawn](Auditors).
+/// A task has a [`TaskState`] from its first assignment until it is final and all its workers were
+/// paid. The [`Rule`] decides what a task state needs next. After a change, [`rate`](Self::rate)
+/// notes whether that is another assignment. An assignment for an audit is kept apart, because its
+/// worker is [drawn](Auditors).
 #[derive(Debug)]
 pub struct Tally {
     rule: Rule,
-    /// Boxed, because a tree moves its values, and a ballot has most of a KiB.
+    /// Boxed, because a tree moves its values, and a task state has most of a KiB.
     ballots: BTreeMap<TaskIndex, Box<TaskState>>,
-    /// Tasks that want another seat, without audits.
+    /// Tasks that want another assignment, without audits.
     wanting: BTreeSet<TaskIndex>,
     auditors: Auditors,
 }
 
 impl Tally {
-    /// No ballots yet.
+    /// No task states yet.
     pub fn new(rule: Rule) -> Self {
         Self {
             rule,
@@ -60,17 +60,17 @@ impl Tally {
         self.rule = rule;
     }
 
-    /// The number of seats that each task needs.
+    /// The number of assignments that each task needs.
     pub fn replicas(&self) -> usize {
         usize::from(self.rule.seats)
     }
 
-    /// All ballots.
+    /// All task states.
     pub fn task_states(&self) -> &BTreeMap<TaskIndex, Box<TaskState>> {
         &self.ballots
     }
 
-    /// The tasks that want another seat, without audits.
+    /// The tasks that want another assignment, without audits.
     pub fn wanting(&self) -> &BTreeSet<TaskIndex> {
         &self.wanting
     }
@@ -96,43 +96,43 @@ impl Tally {
         &mut self.auditors
     }
 
-    /// The number of seats that are wanted, audits included.
+    /// The number of assignments that are wanted, audits included.
     pub fn wanted(&self) -> usize {
         self.wanting.len() + self.auditors.len()
     }
 
-    /// The number of seats that workers can still get. No worker has got any of the `untouched`
-    /// tasks yet.
+    /// The number of assignments that workers can still get. No worker has got any of the
+    /// `untouched` tasks yet.
     pub fn assignments_left(&self, untouched: TaskIndex) -> usize {
         (untouched as usize).saturating_mul(self.replicas()) + self.wanted()
     }
 
-    /// Whether a task has a ballot.
+    /// Whether a task has a state.
     pub fn contains(&self, task: TaskIndex) -> bool {
         self.ballots.contains_key(&task)
     }
 
-    /// The ballot of a task.
+    /// The state of a task.
     pub fn get(&self, task: TaskIndex) -> Option<&TaskState> {
         self.ballots.get(&task).map(Box::as_ref)
     }
 
-    /// The ballot of a task.
+    /// The state of a task.
     pub fn get_mut(&mut self, task: TaskIndex) -> Option<&mut TaskState> {
         self.ballots.get_mut(&task).map(Box::as_mut)
     }
 
-    /// The ballot of a task, a new one if there is none.
+    /// The state of a task, a new one if there is none.
     pub fn open(&mut self, task: TaskIndex) -> &mut TaskState {
         self.ballots.entry(task).or_default()
     }
 
-    /// One worker's seat in a task.
+    /// One worker's assignment in a task.
     pub fn assignment(&self, task: TaskIndex, lease: &LeaseId) -> Option<&Assignment> {
         self.ballots.get(&task)?.assignments().get(lease)
     }
 
-    /// Gives the holder of a lease a seat in a task.
+    /// Gives the holder of a lease an assignment in a task.
     pub fn assign(&mut self, now: Instant, task: TaskIndex, lease: LeaseId, holder: &Lessee) {
         let seat = Assignment {
             worker: holder.worker,
@@ -154,12 +154,12 @@ impl Tally {
         self.auditors.assign(task, lease);
     }
 
-    /// Removes a worker's seat in a task.
+    /// Removes a worker's assignment in a task.
     pub fn leave(&mut self, task: TaskIndex, lease: &LeaseId) -> Option<Assignment> {
         self.ballots.get_mut(&task)?.leave(lease)
     }
 
-    /// Notes whether a task wants another seat.
+    /// Notes whether a task wants another assignment.
     pub fn rate(&mut self, task: TaskIndex) {
         let ballot = self.ballots.get(&task);
         let wants = ballot.filter(|ballot| self.rule.step(ballot) == Step::Assign);
@@ -184,7 +184,7 @@ impl Tally {
     }
 
     /// What a task needs next. If `is_busy`, an undisputed task does not wait for a run of ours,
-    /// and late seats count instead.
+    /// and late assignments count instead.
     pub fn next_step(&mut self, task: TaskIndex, is_busy: bool) -> Option<Step> {
         let ballot = self.ballots.get_mut(&task)?;
         let step = self.rule.step(ballot);
@@ -256,7 +256,7 @@ impl Tally {
         ballot.is_checking()
     }
 
-    /// A seat came back without a result. Returns whether the task has to run here now.
+    /// An assignment came back without a result. Returns whether the task has to run here now.
     pub fn add_returned(&mut self, task: TaskIndex) -> bool {
         self.ballots.get_mut(&task).is_some_and(|ballot| {
             ballot.on_returned();
@@ -291,7 +291,7 @@ impl Tally {
         (is_by_workers && !audit.own && !audit.agreed).then_some(audit)
     }
 
-    /// The first task from `from` on, in a circle, that wants a seat and may have it.
+    /// The first task from `from` on, in a circle, that wants an assignment and may have it.
     pub fn pick(
         &self,
         from: TaskIndex,
@@ -304,8 +304,8 @@ impl Tally {
             .find(|&task| may_assign(task))
     }
 
-    /// The tasks that have been running for longer than `slow` and have no extra seat yet, oldest
-    /// first.
+    /// The tasks that have been running for longer than `slow` and have no extra assignment yet,
+    /// oldest first.
     pub fn overdue(&self, now: Instant, slow: Duration) -> Vec<TaskIndex> {
         let since = |ballot: &TaskState| {
             let since = ballot.running_since()?;
@@ -331,14 +331,14 @@ impl Tally {
             .any(|seat| matches!(seat.stage, Stage::Asked(..)))
     }
 
-    /// The claims that the ballots hold.
+    /// The claims that the task states hold.
     pub fn claims(&self) -> impl Iterator<Item = ClaimId> + '_ {
         self.ballots
             .values()
             .flat_map(|ballot| ballot.claims().map(|(_, claim, _)| claim))
     }
 
-    /// Forgets a task. Returns the leases that had a seat.
+    /// Forgets a task. Returns the leases that had an assignment.
     pub fn forget(&mut self, task: TaskIndex) -> Vec<LeaseId> {
         self.wanting.remove(&task);
         self.auditors.remove(task);

@@ -17,9 +17,9 @@ use pocketmesh_wire::message::{Claimed, verdict::commitment};
 
 /// Everything that is known about one task.
 ///
-/// Each worker with a seat goes through the [`Stage`]s `Running`, `Committed`, `Asked` and
+/// Each worker with an assignment goes through the [`Stage`]s `Running`, `Committed`, `Asked` and
 /// `Claimed`; without commitments it goes straight from `Running` to `Claimed`. Each method that
-/// changes a ballot records one thing that has happened. Nothing is decided here:
+/// changes a task state records one thing that has happened. Nothing is decided here:
 /// [`Rule::step`](super::rule::Rule::step) does that, and its caller reports the result with
 /// [`decide`](Self::decide).
 ///
@@ -54,9 +54,9 @@ pub struct TaskState {
     own_failures: u8,
     /// Whether any worker was asked to reveal a claim with which others must agree.
     is_revealed: bool,
-    /// Whether late seats count all the same, because we cannot run the task ourselves.
+    /// Whether late assignments count all the same, because we cannot run the task ourselves.
     counts_late_assignments: bool,
-    /// Whether an earlier result of the task became void. For display only.
+    /// Whether an earlier result of the task was invalidated. For display only.
     was_invalidated: bool,
     /// What to compare this execution with, if it is an audit.
     audit: Option<Audit>,
@@ -66,7 +66,7 @@ pub struct TaskState {
     checkers: BTreeSet<LeaseId>,
 }
 
-/// A result that was drawn from its window and is executed once more.
+/// A result that was drawn from its batch and is executed once more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Audit {
     pub window: BatchId,
@@ -109,7 +109,7 @@ pub struct Assignment {
     pub late: bool,
 }
 
-/// How far a seat has come.
+/// How far an assignment has come.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stage {
     Running,
@@ -134,11 +134,11 @@ pub enum Committing {
 /// Why a claim is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClaimError {
-    /// Its worker has no seat, or owes no claim now.
+    /// Its worker has no assignment, or owes no claim now.
     NotDue,
     /// It does not match the commitment.
     NotAsCommitted,
-    /// It contradicts an earlier claim of the same seat.
+    /// It contradicts an earlier claim of the same assignment.
     Equivocates,
     /// It is about another input than the task's.
     OtherInput,
@@ -194,13 +194,13 @@ impl TaskState {
         self.settled = None;
     }
 
-    /// The held result has become void, so workers run the task again.
+    /// The held result was invalidated, so workers run the task again.
     pub fn reopen(&mut self) {
         self.drop_held();
         self.invalidate_decision();
     }
 
-    /// The ballot serves this audit from now on.
+    /// The task state serves this audit from now on.
     pub fn begin_audit(&mut self, audit: Audit) {
         self.audit = Some(audit);
     }
@@ -252,14 +252,14 @@ impl TaskState {
         self.auditors_wanted().saturating_sub(self.checkers.len())
     }
 
-    /// The seats that count for the audit.
+    /// The assignments that count for the audit.
     pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &Assignment)> {
         let any_counts = self.audit.is_some_and(|audit| audit.is_delegated);
         let seats = self.seats.iter();
         seats.filter(move |(lease, _)| any_counts || self.checkers.contains(lease))
     }
 
-    /// The number of further seats that the audit needs.
+    /// The number of further assignments that the audit needs.
     pub fn auditors_missing(&self) -> usize {
         self.auditors_wanted()
             .saturating_sub(self.auditors().count())
@@ -304,7 +304,7 @@ impl TaskState {
         self.audit.is_none() && (self.decided.is_none() || !self.is_settled())
     }
 
-    /// Whether an earlier result of the task became void.
+    /// Whether an earlier result of the task was invalidated.
     pub fn was_invalidated(&self) -> bool {
         self.was_invalidated
     }
@@ -314,7 +314,7 @@ impl TaskState {
         self.audit
     }
 
-    /// The audit that this ballot serves, if it is that of a check.
+    /// The audit that this task state serves, if it is that of a check.
     pub fn as_check(&self) -> Option<Audit> {
         self.audit.filter(|audit| audit.method != Method::Rerun)
     }
@@ -368,7 +368,7 @@ impl TaskState {
         self.own_failures += 1;
     }
 
-    /// We cannot run the task ourselves, so seats count that have committed late.
+    /// We cannot run the task ourselves, so assignments count that have committed late.
     pub fn count_late_assignments(&mut self) {
         self.counts_late_assignments = true;
     }
@@ -400,7 +400,7 @@ impl TaskState {
         self.seats.insert(lease, seat);
     }
 
-    /// A worker loses its seat, with its commitment or claim.
+    /// A worker loses its assignment, with its commitment or claim.
     pub fn leave(&mut self, lease: &LeaseId) -> Option<Assignment> {
         self.seats.remove(lease)
     }
@@ -431,7 +431,7 @@ impl TaskState {
     }
 
     /// Whether a claim was revealed, and fewer than `wanted` workers are left that count because
-    /// they could not have copied it. No later seat can make up for them:
+    /// they could not have copied it. No later assignment can make up for them:
     /// specs/protocol/verification.md §2.
     pub(super) fn lacks_timely_assignments(&self, wanted: usize) -> bool {
         let is_timely = |seat: &&Assignment| seat.stage != Stage::Running && !seat.late;
@@ -440,7 +440,7 @@ impl TaskState {
             && self.seats.values().filter(is_timely).count() < wanted
     }
 
-    /// Whether this worker has a seat here.
+    /// Whether this worker has an assignment here.
     pub fn has(&self, worker: &PeerId) -> bool {
         self.seats.values().any(|seat| seat.worker == *worker)
     }
@@ -454,7 +454,7 @@ impl TaskState {
         })
     }
 
-    /// Whether a believed worker has a seat here.
+    /// Whether a believed worker has an assignment here.
     pub(super) fn has_believed(&self) -> bool {
         self.seats.values().any(|seat| seat.is_believed)
     }
@@ -467,7 +467,7 @@ impl TaskState {
             .count()
     }
 
-    /// Records a commitment. Only the first one of a seat counts.
+    /// Records a commitment. Only the first one of an assignment counts.
     pub fn commit(&mut self, lease: LeaseId, commitment: Hash) -> Committing {
         let Some(seat) = self.seats.get_mut(&lease) else {
             return Committing::Known;
@@ -640,7 +640,7 @@ impl TaskState {
         })
     }
 
-    /// The seats that agree with the decision, and are not marked as paid.
+    /// The assignments that agree with the decision, and are not marked as paid.
     pub fn unpaid(&self) -> Vec<(LeaseId, Outcome)> {
         let due = |(&lease, seat): (&LeaseId, &Assignment)| match seat.stage {
             Stage::Claimed(_, said) if !seat.paid && Some(said) == self.decided => {
@@ -651,7 +651,7 @@ impl TaskState {
         self.seats.iter().filter_map(due).collect()
     }
 
-    /// Marks these seats as paid, and returns them.
+    /// Marks these assignments as paid, and returns them.
     pub fn pay(&mut self) -> Vec<(LeaseId, Outcome)> {
         let unpaid = self.unpaid();
         for (lease, _) in &unpaid {
@@ -662,7 +662,7 @@ impl TaskState {
         unpaid
     }
 
-    /// When the longest-running seat got the task.
+    /// When the longest-running assignment got the task.
     pub fn running_since(&self) -> Option<Instant> {
         let running = |seat: &&Assignment| seat.stage == Stage::Running;
         self.seats

@@ -76,7 +76,7 @@ impl TrustReruns<'_> {
         are_in_the_way
     }
 
-    /// Opens the ballot of a final result again. Our own run then refutes it like any other claim.
+    /// Opens the state of a final result again. Our own run then refutes it like any other claim.
     fn begin_one(&mut self, context: &mut Context) -> bool {
         let is_ready = |sample: &Sample| {
             self.tasks.is_final(sample.task)

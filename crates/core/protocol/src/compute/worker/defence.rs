@@ -1,8 +1,8 @@
-//! How a worker verifies a void: it re-runs the task. specs/protocol/verification.md §6.
+//! How a worker verifies an invalidation: it re-runs the task. specs/protocol/verification.md §6.
 //!
-//! A void must come with evidence: the input that we ran the task on, and an outcome that differs
-//! from our claim. If the evidence is missing, or if our second run confirms the claim, we stop
-//! serving that requester.
+//! An invalidation must come with evidence: the input that we ran the task on, and an outcome that
+//! differs from our claim. If the evidence is missing, or if our second run confirms the claim, we
+//! stop serving that requester.
 
 use super::lease::results::ClaimedResult;
 use crate::{
@@ -14,10 +14,10 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, TaskInput};
 use pocketmesh_wire::message::Void;
 
-/// Voids verified at the same time. One is enough to judge a requester.
+/// Invalidations verified at the same time. One is enough to judge a requester.
 const DEFENCES_MAX: usize = 4;
 
-/// A void that is being verified.
+/// An invalidation that is being verified.
 #[derive(Debug)]
 pub struct Defence {
     requester: PeerId,
@@ -28,7 +28,7 @@ pub struct Defence {
     run: Run,
 }
 
-/// The voids that are being verified.
+/// The invalidations that are being verified.
 #[derive(Debug, Default)]
 pub struct Defences {
     running: BTreeMap<RunId, Defence>,
@@ -37,8 +37,8 @@ pub struct Defences {
 }
 
 impl Defences {
-    /// Handles a void. `claimed` is what we have claimed for the task; if we no longer know
-    /// that, we do nothing. Returns whether the void is already known to be unfounded.
+    /// Handles an invalidation. `claimed` is what we have claimed for the task; if we no longer
+    /// know that, we do nothing. Returns whether the invalidation is already known to be unfounded.
     pub fn on_void(
         &mut self,
         context: &mut Context,
@@ -50,14 +50,14 @@ impl Defences {
         let Some(claimed) = claimed else {
             return false;
         };
-        // Either the void says the same as our claim, or it is about another input than the task
-        // had.
+        // Either the invalidation says the same as our claim, or it is about another input than the
+        // task had.
         if claimed.outcome == void.outcome || claimed.input.id != void.input.id() {
             contest(context, requester, void.job, void.task);
             return true;
         }
-        // A void beyond the limit is ignored: it neither costs us a run nor speaks against the
-        // requester.
+        // An invalidation beyond the limit is ignored: it neither costs us a run nor speaks against
+        // the requester.
         if self.running.len() + self.waiting.len() >= DEFENCES_MAX {
             return false;
         }
@@ -113,7 +113,7 @@ impl Defences {
     }
 
     /// Handles the result of a run. `None` if the run is not one of ours. Otherwise the inner value
-    /// is the requester whose void was wrong, if it was.
+    /// is the requester whose invalidation was wrong, if it was.
     pub fn on_finished(
         &mut self,
         context: &mut Context,

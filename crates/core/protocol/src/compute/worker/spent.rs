@@ -12,7 +12,7 @@ use pocketmesh_types::{Outcome, Output, TaskInput};
 /// each. *Guess*.
 const BYTES_MIN: u64 = 256 << 10;
 
-/// A task has run. If the requester voids its result, it has to provide the input again.
+/// A task has run. If the requester invalidates its result, it has to provide the input again.
 pub fn discard_input(context: &mut Context, leases: &Leases, input: &TaskInput) {
     if let &TaskInput::Blob(id, len) = input {
         discard_blob(context, leases, Output { id, len });

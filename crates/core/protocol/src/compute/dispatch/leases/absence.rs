@@ -21,8 +21,8 @@ pub enum Contact {
 
 /// The wait of a job whose workers have all vanished at once.
 ///
-/// Meanwhile their leases, seats and draws stay as they are. So it does not matter who comes back
-/// first.
+/// Meanwhile their leases, assignments and draws stay as they are. So it does not matter who comes
+/// back first.
 #[derive(Debug, Default)]
 pub struct Absence {
     /// When the last wait began.

@@ -1,4 +1,5 @@
-//! Which leases end before their job, and what becomes of their seats. specs/protocol/leases.md.
+//! Which leases end before their job, and what becomes of their assignments.
+//! specs/protocol/leases.md.
 
 use super::{
     faults::{Fault, fault_of},
@@ -62,7 +63,7 @@ impl Dismissing<'_> {
         fault_of(context, granted, seats, self.spec.wall(), self.upload)
     }
 
-    /// Whether a job that has ended still needs the worker of a lease for one of its seats.
+    /// Whether a job that has ended still needs the worker of a lease for one of its assignments.
     pub fn needs(&self, now: Instant, lease: &LeaseId) -> bool {
         let Some(granted) = self.roster.get(lease) else {
             return false;
@@ -116,8 +117,8 @@ impl Dismissing<'_> {
         self.tally.auditors_mut().release(lease);
     }
 
-    /// Removes the seats of a lease that has ended, and returns their tasks. Its claims remain
-    /// valid, unless `is_void` and nothing final relies on them.
+    /// Removes the assignments of a lease that has ended, and returns their tasks. Its claims
+    /// remain valid, unless `is_void` and nothing final relies on them.
     pub fn vacate_all(&mut self, lease: &LeaseId, is_void: bool) -> Vec<TaskIndex> {
         let granted = self.roster.get(lease).into_iter();
         let mut tasks: Vec<TaskIndex> = granted
@@ -128,7 +129,7 @@ impl Dismissing<'_> {
         tasks
     }
 
-    /// Removes a seat of a lease that has ended, unless its claim remains valid.
+    /// Removes an assignment of a lease that has ended, unless its claim remains valid.
     fn vacate(&mut self, task: TaskIndex, lease: &LeaseId, is_void: bool) -> bool {
         let Some(ballot) = self.tally.get_mut(task) else {
             return false;

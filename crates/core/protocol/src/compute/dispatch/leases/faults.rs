@@ -18,7 +18,7 @@ const TRANSPORT: Duration = Duration::from_secs(60);
 /// a task this many times its limit (specs/protocol/execution.md §6). False reports stop there too.
 const BUSY_MAX: u32 = 20;
 /// A worker has this long to reveal what it committed to, besides the leeway for its line. After
-/// that its commitment is void, and nobody waits for it. specs/protocol/verification.md §2.
+/// that its commitment is invalidated, and nobody waits for it. specs/protocol/verification.md §2.
 const REVEAL_WITHIN: Duration = Duration::from_secs(5);
 /// The same during a transfer, behind which the request or the answer may wait. Guess.
 const REVEAL_BESIDE_TRANSFER: Duration = Duration::from_secs(60);

@@ -50,8 +50,8 @@ const ROUND_TRIPS_AHEAD: u32 = 2;
 const ROUND_TRIPS_AHEAD_FETCHING: u32 = 12;
 /// How long a worker's pace is measured before its quota follows it.
 const PACE_MEASURED: Duration = Duration::from_millis(250);
-/// Open seats of a worker, finished or not, for each task of its quota: how far it may run ahead of
-/// the others. This bounds what both sides remember, and what is at risk.
+/// Open assignments of a worker, finished or not, for each task of its quota: how far it may run
+/// ahead of the others. This bounds what both sides remember, and what is at risk.
 const OPEN_PER_QUOTA: usize = 3;
 /// The least of these, so that a worker with a small quota does not wait for a slow partner at
 /// once.
@@ -112,10 +112,10 @@ impl Lessee {
 
 /// What the requester knows about a worker under one lease.
 ///
-/// A worker has a *seat* in each task that it was given. A seat is *running* until the worker
-/// commits to a result or claims one, and stays open until the result is final. The *quota* bounds
-/// the running seats, and follows the worker's pace. A lease that has ended is kept for its
-/// figures.
+/// A worker has an *assignment* in each task that it was given. An assignment is *running* until
+/// the worker commits to a result or claims one, and stays open until the result is final. The
+/// *quota* bounds the running assignments, and follows the worker's pace. A lease that has ended is
+/// kept for its figures.
 #[derive(Debug)]
 pub struct GrantedLease {
     lessee: Lessee,
@@ -325,7 +325,7 @@ impl GrantedLease {
         &self.service
     }
 
-    /// The tasks in which the worker has a seat.
+    /// The tasks in which the worker has an assignment.
     pub fn assignments(&self) -> &BTreeSet<TaskIndex> {
         &self.seats
     }
@@ -376,17 +376,18 @@ impl GrantedLease {
     /// The fewest tasks that are worth a message, while the worker has enough to do.
     ///
     /// A short assignment leads to a short claim, which makes room for another short assignment:
-    /// the silly window syndrome of RFC 813.
+    /// the silly audit batch syndrome of RFC 813.
     pub fn refill_min(&self) -> usize {
         self.running.len().saturating_sub(self.quota.least) / RUNNING_PER_REFILL
     }
 
-    /// The number of seats that may be open at once.
+    /// The number of assignments that may be open at once.
     pub fn open_max(&self) -> usize {
         (OPEN_PER_QUOTA * self.quota.tasks).max(OPEN_MIN)
     }
 
-    /// Whether so many seats are open that this bound, or the one on unpaid work, may be reached.
+    /// Whether so many assignments are open that this bound, or the one on unpaid work, may be
+    /// reached.
     pub fn is_far_ahead(&self) -> bool {
         self.seats.len() >= OPEN_MIN
     }
@@ -551,25 +552,26 @@ impl GrantedLease {
         may_keep
     }
 
-    /// Takes a seat in a task.
+    /// Takes an assignment in a task.
     pub fn assign(&mut self, task: TaskIndex) {
         self.running.insert(task);
         self.quota.most_running = self.quota.most_running.max(self.running.len());
         self.seats.insert(task);
     }
 
-    /// Loses the seat in a task.
+    /// Loses the assignment in a task.
     pub fn leave(&mut self, task: TaskIndex) {
         self.seats.remove(&task);
         self.running.remove(&task);
     }
 
-    /// Closes the seat in a task: nothing more is expected of the worker there.
+    /// Closes the assignment in a task: nothing more is expected of the worker there.
     pub fn close_assignment(&mut self, task: TaskIndex) {
         self.seats.remove(&task);
     }
 
-    /// The worker has committed to a result, or claims one. Returns whether its seat was running.
+    /// The worker has committed to a result, or claims one. Returns whether its assignment was
+    /// running.
     pub fn finish(&mut self, task: TaskIndex) -> bool {
         self.running.remove(&task)
     }
@@ -684,7 +686,7 @@ impl GrantedLease {
         self.service.voided += 1;
     }
 
-    /// Counts a seat whose outcome is final, and what the worker is owed for it.
+    /// Counts an assignment whose outcome is final, and what the worker is owed for it.
     pub fn add_accepted(&mut self, cost: Credits, is_late: bool) {
         let service = &mut self.service;
         service.accepted += 1;

@@ -571,7 +571,7 @@ impl Roster {
         self.durations = Durations::default();
     }
 
-    /// These workers no longer have a seat in a task.
+    /// These workers no longer have an assignment in a task.
     pub fn leave(&mut self, task: TaskIndex, leases: impl IntoIterator<Item = LeaseId>) {
         for lease in leases {
             if let Some(granted) = self.leases.get_mut(&lease) {

@@ -80,7 +80,8 @@ impl Resuming<'_> {
         true
     }
 
-    /// Seats the worker of a live lease in the tasks where it is ahead, and recalls its others.
+    /// Assigns the worker of a live lease the tasks where it is ahead, and recalls its
+    /// others.
     pub fn on_report(
         &mut self,
         context: &mut Context,

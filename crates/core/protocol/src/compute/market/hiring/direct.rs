@@ -1,5 +1,6 @@
 //! Hires those that need no auction: members of our fleet, lenders, trusted workers, and invited
-//! holders and debtors. specs/protocol/fleet.md §5, specs/protocol/trust.md §2, specs/protocol/sources.md §3.
+//! sources and debtors. specs/protocol/fleet.md §5, specs/protocol/trust.md §2,
+//! specs/protocol/sources.md §3.
 
 use super::Hiring;
 use crate::{
@@ -105,7 +106,7 @@ impl Hiring<'_> {
         unpaid
     }
 
-    /// Seeks holders among those that need no auction. Returns whether their leases wait for that.
+    /// Seeks sources among those that need no auction. Returns whether their leases wait for that.
     fn delays_leases(
         &mut self,
         context: &mut Context,
@@ -127,7 +128,7 @@ impl Hiring<'_> {
         self.roster.is_empty() && self.state.sources.wait(context, Timer::Inquire(self.job))
     }
 
-    /// Keeps only the holders among these workers, if they have a slot for each task. Any other
+    /// Keeps only the sources among these workers, if they have a slot for each task. Any other
     /// would fetch the files as soon as it had a lease.
     fn spare_others(&self, context: &mut Context, unpaid: &mut Vec<Lessee>) {
         let mut holders = unpaid.clone();

@@ -14,12 +14,12 @@ use crate::{
 use alloc::vec::Vec;
 use pocketmesh_types::{JobId, JobSpec, OfferId, PeerId, Price};
 
-/// No auction bounds a holder's price. It may ask this many times what this device does. *Guess*.
+/// No auction bounds a source's price. It may ask this many times what this device does. *Guess*.
 const DEARER_MAX: u64 = 2;
-/// The holders that are asked for their prices.
+/// The sources that are asked for their prices.
 const INVITED_MAX: usize = 8;
 
-/// The part of hiring that invites holders, borrowed for one step. It grants no lease.
+/// The part of hiring that invites sources, borrowed for one step. It grants no lease.
 #[derive(Debug)]
 pub struct Invitations<'a> {
     pub(super) job: JobId,
@@ -30,7 +30,7 @@ pub struct Invitations<'a> {
 }
 
 impl Invitations<'_> {
-    /// Asks the holders among these peers for their prices. Returns whether there are any.
+    /// Asks the sources among these peers for their prices. Returns whether there are any.
     pub fn invite(
         &mut self,
         context: &mut Context,
@@ -59,7 +59,7 @@ impl Invitations<'_> {
         has_asked
     }
 
-    /// The invited holders whose prices are acceptable, once all quotes are in.
+    /// The invited sources whose prices are acceptable, once all quotes are in.
     pub fn take_winners(&mut self, context: &Context) -> Vec<(OfferId, Winner)> {
         if self.inquiries.awaited_until(context.now).is_some() {
             return Vec::new();

@@ -53,7 +53,7 @@ impl State {
         &self.sources
     }
 
-    /// Whether a trusted worker, a holder or a debtor owes an answer to this inquiry.
+    /// Whether a trusted worker, a source or a debtor owes an answer to this inquiry.
     pub fn awaits_answer(&self, worker: &PeerId, inquiry: OfferId) -> bool {
         self.inquiries.awaits(worker, inquiry) || self.debtors.inquiries.awaits(worker, inquiry)
     }

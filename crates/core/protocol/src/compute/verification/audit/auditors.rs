@@ -9,7 +9,7 @@ use alloc::{
 };
 use pocketmesh_types::{LeaseId, TaskIndex};
 
-/// The seats that an audit lacks.
+/// The assignments that an audit lacks.
 #[derive(Debug)]
 struct Wanted {
     /// Each worker begins the audits with the lowest rank first.
@@ -20,8 +20,8 @@ struct Wanted {
 
 /// The audits that want workers, and the workers that were drawn for them.
 ///
-/// An audit is [open](Self::open) until a lease is [assigned](Self::assign) to each of its seats.
-/// It keeps a lease until the worker begins the audit, or leaves.
+/// An audit is [open](Self::open) until a lease is [assigned](Self::assign) to each of its
+/// assignments. It keeps a lease until the worker begins the audit, or leaves.
 #[derive(Debug, Default)]
 pub struct Auditors {
     wanted: BTreeMap<TaskIndex, Wanted>,
@@ -31,7 +31,7 @@ pub struct Auditors {
 }
 
 impl Auditors {
-    /// An audit wants this many more seats. It keeps the workers that were drawn for it.
+    /// An audit wants this many more assignments. It keeps the workers that were drawn for it.
     pub fn want(&mut self, task: TaskIndex, seats: usize, rank: u32) {
         let wanted = self.wanted.entry(task).or_insert_with(|| Wanted {
             rank,

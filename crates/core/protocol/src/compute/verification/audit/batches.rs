@@ -1,4 +1,4 @@
-//! Audit windows: results of one worker that become final together, or void together.
+//! Audit batches: results of one worker that become final or are invalidated together.
 //! specs/protocol/verification.md §4.
 //!
 //! ```text
@@ -8,10 +8,10 @@
 //!                                               └───────────────────────────────────────► void
 //! ```
 //!
-//! A window fills as results are delivered. While it fills, some of the newest results are drawn at
+//! A batch fills as results are delivered. While it fills, some of the newest results are drawn at
 //! random from time to time. When it closes, as many more are drawn as its size needs. Somebody
-//! else then executes the drawn tasks again. If all of these executions agree, the window becomes
-//! final. If one differs, it becomes void.
+//! else then executes the drawn tasks again. If all of these executions agree, the batch becomes
+//! final. If one differs, it is invalidated.
 //!
 //! This module only keeps the task numbers. Its caller has the outcomes, and compares them.
 
@@ -23,11 +23,11 @@ use core::ops::Range;
 use pocketmesh_types::{PeerId, RangeSet, TaskIndex};
 use serde::{Deserialize, Serialize};
 
-/// Identifies a window within its job.
+/// Identifies a batch within its job.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BatchId(pub u32);
 
-/// Whether a window still accepts results.
+/// Whether a batch still accepts results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     Filling,
@@ -35,7 +35,7 @@ pub enum Stage {
     Drawn,
 }
 
-/// Results of one worker that become final or void together.
+/// Results of one worker that become final or are invalidated together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditBatch {
     owner: PeerId,
@@ -116,7 +116,7 @@ impl AuditBatch {
     }
 }
 
-/// The windows of a job that are neither final nor void.
+/// The batches of a job that are neither final nor invalidated.
 #[derive(Debug, Clone, Default)]
 pub struct AuditBatches {
     windows: BTreeMap<BatchId, AuditBatch>,
@@ -125,7 +125,7 @@ pub struct AuditBatches {
 }
 
 impl AuditBatches {
-    /// The window for a worker's next results.
+    /// The batch for a worker's next results.
     pub fn of(&mut self, worker: PeerId) -> BatchId {
         if let Some(&id) = self.filling.get(&worker) {
             return id;
@@ -141,32 +141,32 @@ impl AuditBatches {
         self.filling.insert(owner, id);
     }
 
-    /// Restores a window from before the restart.
+    /// Restores a batch from before the restart.
     pub fn restore(&mut self, id: BatchId, owner: PeerId) {
         if !self.windows.contains_key(&id) {
             self.add(id, owner);
         }
     }
 
-    /// One window.
+    /// One batch.
     pub fn get(&self, id: BatchId) -> Option<&AuditBatch> {
         self.windows.get(&id)
     }
 
-    /// All windows.
+    /// All batches.
     pub fn iter(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         self.windows.iter().map(|(&id, window)| (id, window))
     }
 
-    /// The windows that still accept results.
+    /// The batches that still accept results.
     pub fn filling(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         self.filling
             .values()
             .filter_map(|id| Some((*id, self.windows.get(id)?)))
     }
 
-    /// Adds results that are delivered and on disk. Returns whether it did: a closed window accepts
-    /// none, and no window accepts a result twice.
+    /// Adds results that are delivered and on disk. Returns whether it did: a closed batch accepts
+    /// none, and no batch accepts a result twice.
     pub fn deliver(&mut self, id: BatchId, tasks: Range<TaskIndex>) -> bool {
         match self.windows.get_mut(&id) {
             Some(window) if window.stage == Stage::Filling => {
@@ -178,7 +178,7 @@ impl AuditBatches {
     }
 
     /// Removes a result that was decided by other means. It no longer shares the fate of its
-    /// window.
+    /// batch.
     pub fn take_out(&mut self, id: BatchId, task: TaskIndex) {
         if let Some(window) = self.windows.get_mut(&id) {
             window.results.remove(task);
@@ -188,7 +188,7 @@ impl AuditBatches {
     }
 
     /// Draws `count` of the results that were delivered after the last draw, or all if there are
-    /// fewer. The window stays open. `below(m)` must return a number below m that nobody could
+    /// fewer. The batch stays open. `below(m)` must return a number below m that nobody could
     /// predict.
     pub fn draw_fresh(
         &mut self,
@@ -204,7 +204,7 @@ impl AuditBatches {
         audits
     }
 
-    /// Closes a window and draws `count` of the results that were not drawn before, or all if there
+    /// Closes a batch and draws `count` of the results that were not drawn before, or all if there
     /// are fewer.
     pub fn draw(
         &mut self,
@@ -227,7 +227,7 @@ impl AuditBatches {
             .filter(|window| window.stage == Stage::Filling)
     }
 
-    /// Records that these results of a window were drawn, and whether it was closed.
+    /// Records that these results of a batch were drawn, and whether it was closed.
     pub fn restore_drawn(&mut self, id: BatchId, audits: &[TaskIndex], is_closed: bool) {
         let Some(window) = self.windows.get_mut(&id) else {
             return;
@@ -256,7 +256,7 @@ impl AuditBatches {
         }
     }
 
-    /// Removes and returns a window that has passed, to be made final.
+    /// Removes and returns a batch that has passed, to be made final.
     pub fn take_passed(&mut self, id: BatchId) -> Option<AuditBatch> {
         if self.windows.get(&id)?.has_passed() {
             self.remove(id)
@@ -265,7 +265,7 @@ impl AuditBatches {
         }
     }
 
-    /// Removes and returns all windows of a worker, because one of its claims was refuted.
+    /// Removes and returns all batches of a worker, because one of its claims was refuted.
     pub fn invalidate(&mut self, owner: &PeerId) -> Vec<(BatchId, AuditBatch)> {
         let ids: Vec<BatchId> = self
             .windows
@@ -278,7 +278,7 @@ impl AuditBatches {
             .collect()
     }
 
-    /// Removes and returns a window.
+    /// Removes and returns a batch.
     pub fn remove(&mut self, id: BatchId) -> Option<AuditBatch> {
         let window = self.windows.remove(&id)?;
         if self.filling.get(&window.owner) == Some(&id) {

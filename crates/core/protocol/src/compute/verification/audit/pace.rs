@@ -1,8 +1,8 @@
-//! How much faster than the others a worker has filled its window.
+//! How much faster than the others a worker has filled its batch.
 //! specs/protocol/verification.md §4.
 //!
 //! Saboteurs hold a share of the leases. But a worker that computes nothing is fast, and delivers
-//! more than its share of the results. So the faster a window was filled, the more of it is
+//! more than its share of the results. So the faster a batch was filled, the more of it is
 //! audited. The pace is measured against the slower workers. Saboteurs cannot push that average up,
 //! however fast they are.
 
@@ -10,17 +10,17 @@ use super::{batches::BatchId, sizing::Ppm};
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::PeerId;
 
-/// The number of results that each worker of a job has delivered, now and when each window began.
+/// The number of results that each worker of a job has delivered, now and when each batch began.
 #[derive(Debug, Default)]
 pub struct Paces {
     delivered: BTreeMap<PeerId, u64>,
     agreed: BTreeMap<PeerId, u32>,
-    /// What each worker had delivered when a window that still fills got its first result.
+    /// What each worker had delivered when a batch that still fills got its first result.
     before: BTreeMap<BatchId, BTreeMap<PeerId, u64>>,
 }
 
 impl Paces {
-    /// A worker has delivered the first result of a task, into this window.
+    /// A worker has delivered the first result of a task, into this batch.
     pub fn on_delivered(&mut self, worker: PeerId, window: BatchId) {
         if !self.before.contains_key(&window) {
             self.before.insert(window, self.delivered.clone());
@@ -28,7 +28,7 @@ impl Paces {
         *self.delivered.entry(worker).or_default() += 1;
     }
 
-    /// A window takes no more results.
+    /// A batch takes no more results.
     pub fn on_closed(&mut self, window: BatchId) {
         self.before.remove(&window);
     }
@@ -43,7 +43,7 @@ impl Paces {
         self.agreed.get(worker).copied().unwrap_or_default()
     }
 
-    /// How many times as fast as the average a worker has filled a window, at least 1. The average
+    /// How many times as fast as the average a worker has filled a batch, at least 1. The average
     /// leaves out the fastest `workers`: as many as there may be `saboteurs`.
     pub fn of(&self, worker: &PeerId, window: BatchId, workers: &[PeerId], saboteurs: Ppm) -> f64 {
         let before = self.before.get(&window);
@@ -92,7 +92,7 @@ mod tests {
         (paces, workers)
     }
 
-    /// Measures all windows from the beginning, whichever worker delivered first.
+    /// Measures all batches from the beginning, whichever worker delivered first.
     fn of(counts: &[u32], worker: usize) -> f64 {
         let (mut paces, workers) = filled(counts);
         paces.before.values_mut().for_each(BTreeMap::clear);

@@ -1,8 +1,8 @@
 //! The results that wait for their audits. specs/protocol/verification.md §4.
 //!
-//! A result that one worker has delivered is on disk, but not final: it is *held*, in a window with
-//! others of the same worker. Some results of each window are drawn and run once more. The window
-//! is final when all of these audits have agreed, and void when one has not.
+//! A result that one worker has delivered is on disk, but not final: it is *held*, in a batch with
+//! others of the same worker. Some results of each batch are drawn and run once more. The batch
+//! is final when all of these audits have agreed, and invalidated when one has not.
 
 use super::{
     ages::{Ages, Outlook},
@@ -41,7 +41,7 @@ const FIRST_AUDITS: u32 = 3;
 /// liar computes nothing, and would otherwise take all tasks of a job before it is found. *Guess*.
 const NEWCOMER_RESULTS_MAX: u32 = 16;
 
-/// A result on its way into a window.
+/// A result on its way into a batch.
 #[derive(Debug)]
 pub struct Delivery {
     pub(crate) lease: LeaseId,
@@ -60,7 +60,7 @@ pub struct Delivered {
     pub(crate) has_reopened: bool,
 }
 
-/// Results of one window that one claim has delivered.
+/// Results of one batch that one claim has delivered.
 #[derive(Debug)]
 pub struct ClaimResults {
     pub(crate) window: BatchId,
@@ -69,13 +69,13 @@ pub struct ClaimResults {
     pub(crate) tasks: Vec<FinalTask>,
 }
 
-/// A result in a window.
+/// A result in a batch.
 #[derive(Debug, Clone, Copy)]
 pub struct Held {
     pub(crate) window: BatchId,
     /// The lease under which it was delivered. The default if that was before a restart.
     pub(crate) lease: LeaseId,
-    /// The worker of a second seat that agreed with it, and its lease.
+    /// The worker of a second assignment that agreed with it, and its lease.
     pub(crate) beside: Option<(LeaseId, PeerId)>,
     /// The claim that states it.
     pub(crate) claim: ClaimId,
@@ -110,20 +110,20 @@ impl Held {
 pub struct Crew {
     /// The workers with a live lease, without members of our fleet.
     pub(crate) workers: Vec<PeerId>,
-    /// How the windows of all jobs have ended so far.
+    /// How the batches of all jobs have ended so far.
     pub(super) seen: Seen,
     /// The number of tasks that no worker was given.
     pub(super) untouched: u32,
 }
 
-/// Results that were drawn from a window. Their tasks run once more.
+/// Results that were drawn from a batch. Their tasks run once more.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
     pub(crate) window: BatchId,
     pub(crate) tasks: Vec<TaskIndex>,
     /// Whether the requester runs them itself.
     pub(crate) is_own: bool,
-    /// Whether the window takes no more results.
+    /// Whether the batch takes no more results.
     pub(crate) is_last: bool,
     /// Set if it has closed as part of a pool.
     pub(crate) round: Option<Round>,
@@ -131,7 +131,7 @@ pub struct Draw {
     pub(crate) level: Option<Level>,
 }
 
-/// Audits of one window with which the same workers have agreed.
+/// Audits of one batch with which the same workers have agreed.
 #[derive(Debug)]
 pub struct Agreement {
     pub(crate) window: BatchId,
@@ -140,18 +140,18 @@ pub struct Agreement {
     pub(crate) tasks: Vec<TaskIndex>,
 }
 
-/// The windows of a job, and the results that they hold.
+/// The batches of a job, and the results that they hold.
 ///
 /// A result passes through these steps:
 ///
 /// 1. [`deliver`](Self::deliver), when a claim has decided its task.
-/// 2. [`hold`](Self::hold), which puts it into its worker's window.
+/// 2. [`hold`](Self::hold), which puts it into its worker's batch.
 /// 3. For some results, [`draw`](Self::draw), and [`agree`](Self::agree) when the audit confirms
 ///    it.
-/// 4. [`take_passed`](Self::take_passed), when all audits of the window have agreed, or
+/// 4. [`take_passed`](Self::take_passed), when all audits of the batch have agreed, or
 ///    [`void`](Self::void), when a claim of the worker was refuted.
 ///
-/// An audit is a ballot like any other, so that its worker cannot tell it from other work.
+/// An audit is a task like any other, so that its worker cannot tell it from other work.
 #[derive(Debug)]
 pub struct Audits {
     plan: AuditPlan,
@@ -165,23 +165,23 @@ pub struct Audits {
     ages: Ages,
     pools: Pools,
     cross_checks: CrossChecks,
-    /// The newest window that was filling when another closed alone. The bound of that one has
-    /// counted on the results of these windows, so they may not count in a pool again.
+    /// The newest batch that was filling when another closed alone. The bound of that one has
+    /// counted on the results of these batches, so they may not count in a pool again.
     unpoolable: Option<BatchId>,
-    /// Windows that still fill, and of which workers have audited a part.
+    /// Batches that still fill, and of which workers have audited a part.
     by_others: BTreeSet<BatchId>,
-    /// The share of saboteurs among its auditors that each window's draws have planned for.
+    /// The share of saboteurs among its auditors that each batch's draws have planned for.
     planned: BTreeMap<BatchId, Ppm>,
     /// Audits that have agreed, for the journal.
     agreed: BTreeMap<BatchId, Vec<TaskIndex>>,
-    /// Windows with draws that are being written, and how many.
+    /// Batches with draws that are being written, and how many.
     storing: BTreeMap<BatchId, u32>,
-    /// Windows that were drawn from before the restart.
+    /// Batches that were drawn from before the restart.
     restored: BTreeSet<BatchId>,
 }
 
 impl Audits {
-    /// The windows of a job without results.
+    /// The batches of a job without results.
     pub fn new(plan: AuditPlan) -> Self {
         Self {
             plan,
@@ -212,7 +212,7 @@ impl Audits {
         &mut self.plan
     }
 
-    /// The results in windows.
+    /// The results in batches.
     pub fn held(&self) -> &BTreeMap<TaskIndex, Box<Held>> {
         &self.held
     }
@@ -227,12 +227,12 @@ impl Audits {
         self.checkers.get(&task).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether no result is held, or on its way into a window.
+    /// Whether no result is held, or on its way into a batch.
     pub fn is_empty(&self) -> bool {
         self.held.is_empty() && self.delivered.is_empty()
     }
 
-    /// A claim delivers a result, which goes into a window with the others of this input.
+    /// A claim delivers a result, which goes into a batch with the others of this input.
     pub fn deliver(&mut self, delivery: Delivery) {
         self.delivered.push(delivery);
     }
@@ -243,12 +243,12 @@ impl Audits {
             .retain(|delivery| delivery.result.task != task);
     }
 
-    /// Takes the results that are on their way into a window.
+    /// Takes the results that are on their way into a batch.
     pub fn take_delivered(&mut self) -> Vec<Delivery> {
         core::mem::take(&mut self.delivered)
     }
 
-    /// Holds a result in its worker's window. `beside` names another seat that agrees with it.
+    /// Holds a result in its worker's batch. `beside` names another assignment that agrees with it.
     /// `None` if the result is held already.
     pub fn hold(
         &mut self,
@@ -275,24 +275,24 @@ impl Audits {
         Some(held)
     }
 
-    /// The window that a worker's next results go into.
+    /// The batch that a worker's next results go into.
     pub fn batch_of(&mut self, worker: PeerId) -> BatchId {
         self.windows.of(worker)
     }
 
-    /// The owner of a window that is neither final nor void.
+    /// The owner of a batch that is neither final nor invalidated.
     pub fn owner(&self, window: BatchId) -> Option<PeerId> {
         self.windows.get(window).map(AuditBatch::owner)
     }
 
-    /// Whether a worker has a window that is neither final nor void.
+    /// Whether a worker has a batch that is neither final nor invalidated.
     pub fn has_batch(&self, worker: &PeerId) -> bool {
         self.windows
             .iter()
             .any(|(_, window)| window.owner() == *worker)
     }
 
-    /// Removes a result from its window, because its task is decided in another way, or not at all.
+    /// Removes a result from its batch, because its task is decided in another way, or not at all.
     pub fn release(&mut self, task: TaskIndex) {
         if let Some(held) = self.take(task) {
             self.windows.take_out(held.window, task);
@@ -309,17 +309,17 @@ impl Audits {
         true
     }
 
-    /// Takes the result of a task whose window has ended. `None` if our own run has corrected it
+    /// Takes the result of a task whose batch has ended. `None` if our own run has corrected it
     /// meanwhile.
     pub fn take(&mut self, task: TaskIndex) -> Option<Held> {
         self.checkers.remove(&task);
         self.held.remove(&task).map(|held| *held)
     }
 
-    /// Whether all audits so far of the windows that still fill have agreed.
+    /// Whether all audits so far of the batches that still fill have agreed.
     ///
-    /// If a claim is refuted, other workers repeat the tasks of its worker. If the windows of these
-    /// workers are still open then, the new results go into them, and not into new windows that are
+    /// If a claim is refuted, other workers repeat the tasks of its worker. If the batches of these
+    /// workers are still open then, the new results go into them, and not into new batches that are
     /// too small for cheap audits.
     pub fn are_filling_right(&self) -> bool {
         self.windows
@@ -327,13 +327,13 @@ impl Audits {
             .all(|(_, window)| window.open_audits().next().is_none())
     }
 
-    /// Whether a closed window waits for its audits.
+    /// Whether a closed batch waits for its audits.
     pub fn is_behind(&self) -> bool {
         let mut windows = self.windows.iter();
         windows.any(|(_, window)| window.stage() == Stage::Drawn && !window.has_passed())
     }
 
-    /// Notes which windows are old enough to close.
+    /// Notes which batches are old enough to close.
     pub fn review_ages(&mut self, now: Instant, crew: &Crew) {
         let Some(target) = self.plan.target() else {
             return;
@@ -352,9 +352,9 @@ impl Audits {
         self.ages.review(now, &filling, outlook, sample);
     }
 
-    /// The windows to draw from, and whether each closes with this draw.
+    /// The batches to draw from, and whether each closes with this draw.
     ///
-    /// A window closes when it has `full` results, when it is old, or when `is_done` says that its
+    /// A batch closes when it has `full` results, when it is old, or when `is_done` says that its
     /// worker delivers no more. Before that, it is drawn from whenever it has another part.
     /// `part_of` returns the length of a worker's part, which depends on how many results of the
     /// worker may be unpaid. The first results of a worker are a part, however few there are. So a
@@ -390,17 +390,17 @@ impl Audits {
             .collect()
     }
 
-    /// Whether the windows that fill will close as one pool.
+    /// Whether the batches that fill will close as one pool.
     pub fn is_pooled(&self) -> bool {
         self.plan.is_pooled() && self.begun().all(|(id, _)| Some(id) > self.unpoolable)
     }
 
-    /// Whether a window has closed in a pool that is not through its audits.
+    /// Whether a batch has closed in a pool that is not through its audits.
     pub fn is_in_pool(&self, window: BatchId) -> bool {
         self.pools.holds_back(&self.windows, window)
     }
 
-    /// The windows that fill, and have results.
+    /// The batches that fill, and have results.
     pub fn begun(&self) -> impl Iterator<Item = (BatchId, &AuditBatch)> {
         let filling = self.windows.filling();
         filling.filter(|(_, window)| !window.results().is_empty())
@@ -442,10 +442,10 @@ impl Audits {
         }))
     }
 
-    /// Closes all windows as one pool. `below(m)` is a random number below m.
+    /// Closes all batches as one pool. `below(m)` is a random number below m.
     pub fn draw_pool(&mut self, crew: &Crew, below: impl FnMut(usize) -> usize) -> Vec<Draw> {
         let aim = aim(self.seen(crew), self.plan.target().unwrap_or_default());
-        // Workers may have audited parts before the crowd came. A share f of these windows are a
+        // Workers may have audited parts before the crowd came. A share f of these batches are a
         // saboteur's, and in each at most f ÷ (1 − f) lies were confirmed on average.
         let f = f64::from(aim.saboteurs.0.min(999_999)) / 1e6;
         let hidden = self.by_others.len() as f64 * f * f / (1.0 - f);
@@ -460,7 +460,7 @@ impl Audits {
         self.issue_round(draws)
     }
 
-    /// Draws the next round of a pool in which a window has become void.
+    /// Draws the next round of a pool in which a batch was invalidated.
     pub fn draw_next_round(&mut self, below: impl FnMut(usize) -> usize) -> Vec<Draw> {
         let error = aim(Seen::default(), self.plan.target().unwrap_or_default()).error;
         let draws = self.pools.repeat(&mut self.windows, error, narrow(below));
@@ -481,7 +481,7 @@ impl Audits {
         draws.into_iter().map(issue).collect()
     }
 
-    /// The windows that wait for cross-checks.
+    /// The batches that wait for cross-checks.
     pub fn cross_checks(&self) -> &CrossChecks {
         &self.cross_checks
     }
@@ -506,7 +506,7 @@ impl Audits {
     /// The level of the next cross-checks, if `left` tasks are not final.
     pub fn level(&self, left: u32) -> Level {
         self.cross_checks.level().unwrap_or_else(|| {
-            // The bounds of other windows have counted on all held results but these.
+            // The bounds of other batches have counted on all held results but these.
             let free = self.begun().filter(|&(id, _)| Some(id) > self.unpoolable);
             let free: u32 = free.map(|(_, window)| window.results().len()).sum();
             let held = u32::try_from(self.held.len()).unwrap_or(u32::MAX);
@@ -519,7 +519,7 @@ impl Audits {
         self.plan.rate(seen, self.level(left), self.plan.census())
     }
 
-    /// Draws the cross-checks of a window. `below(m)` is a random number below m.
+    /// Draws the cross-checks of a batch. `below(m)` is a random number below m.
     pub fn draw_cross_checks(
         &mut self,
         id: BatchId,
@@ -555,12 +555,12 @@ impl Audits {
         })
     }
 
-    /// The share of saboteurs among the auditors of a window that was planned for.
+    /// The share of saboteurs among the auditors of a batch that was planned for.
     pub fn planned(&self, window: BatchId) -> Ppm {
         self.planned.get(&window).copied().unwrap_or_default()
     }
 
-    /// One result of a window.
+    /// One result of a batch.
     pub fn first_in(&self, window: BatchId) -> Option<&Held> {
         self.held_in(window).next()
     }
@@ -578,7 +578,7 @@ impl Audits {
         draw
     }
 
-    /// Draws results of a window, which closes if this draw `is_last`. An auditor is one of its
+    /// Draws results of a batch, which closes if this draw `is_last`. An auditor is one of its
     /// owner's `friends` with this chance at most. `below(m)` is a random number below m.
     pub fn draw(
         &mut self,
@@ -682,7 +682,7 @@ impl Audits {
         }
     }
 
-    /// The drawn results of a window whose audits have not agreed.
+    /// The drawn results of a batch whose audits have not agreed.
     pub fn open_audits(&self, window: BatchId) -> Vec<TaskIndex> {
         self.windows
             .get(window)
@@ -691,7 +691,7 @@ impl Audits {
     }
 
     /// These `checkers` have agreed with the result, or the requester if there are none. That is
-    /// too little if a void has raised its checks.
+    /// too little if an invalidation has raised its checks.
     pub fn agree(&mut self, audit: &Audit, task: TaskIndex, checkers: Vec<PeerId>) {
         if audit.checkers < self.cross_checks.checkers(audit.window, task) {
             return;
@@ -727,7 +727,7 @@ impl Audits {
             .collect()
     }
 
-    /// Takes the windows whose audits have all agreed.
+    /// Takes the batches whose audits have all agreed.
     pub fn take_passed(&mut self) -> Vec<(BatchId, AuditBatch)> {
         let has_passed =
             |id, window: &AuditBatch| window.has_passed() && !self.storing.contains_key(&id);
@@ -746,7 +746,7 @@ impl Audits {
             .collect()
     }
 
-    /// Takes a window that is final, now or before the restart.
+    /// Takes a batch that is final, now or before the restart.
     pub fn remove(&mut self, id: BatchId) -> Option<AuditBatch> {
         let window = self.windows.remove(id)?;
         self.planned.remove(&id);
@@ -755,7 +755,7 @@ impl Audits {
         Some(window)
     }
 
-    /// Takes all windows of a worker whose claim was refuted.
+    /// Takes all batches of a worker whose claim was refuted.
     pub fn invalidate(&mut self, worker: &PeerId) -> Vec<(BatchId, AuditBatch)> {
         self.cross_checks.on_invalidated(worker);
         // The journal does not say which draws were early, so this assumes the worst.
@@ -773,7 +773,7 @@ impl Audits {
         void
     }
 
-    /// Forgets the pace and the audits of a void window.
+    /// Forgets the pace and the audits of an invalidated batch.
     pub fn on_invalidated(&mut self, window: BatchId) {
         self.paces.on_closed(window);
         self.by_others.remove(&window);
@@ -786,23 +786,23 @@ impl Audits {
         self.pools.on_reopened(results);
     }
 
-    /// How much a window that has ended counts among all windows. A window of a fast worker counts
-    /// for less, because this worker fills many windows while others fill one.
+    /// How much a batch that has ended counts among all batches. A batch of a fast worker counts
+    /// for less, because this worker fills many batches while others fill one.
     pub fn weight(&self, id: BatchId, window: &AuditBatch, crew: &Crew) -> u64 {
         let pace = self.pace_of(id, &window.owner(), crew);
         let full = self.plan.full_batch(crew.workers.len(), crew.untouched);
         (Seen::weight(window.results().len(), full) as f64 / pace) as u64
     }
 
-    /// How many times as fast as the average of the others a worker has filled a window.
+    /// How many times as fast as the average of the others a worker has filled a batch.
     fn pace_of(&self, window: BatchId, owner: &PeerId, crew: &Crew) -> f64 {
         let target = self.plan.target().unwrap_or_default();
         let saboteurs = self.plan.census().among_workers(Ppm(target.saboteurs_ppm));
         self.paces.of(owner, window, &crew.workers, saboteurs)
     }
 
-    /// How windows have ended so far. Windows that still fill count in part, by how full they are.
-    /// Otherwise the windows of saboteurs would be overrepresented, because they end first.
+    /// How batches have ended so far. Batches that still fill count in part, by how full they are.
+    /// Otherwise the batches of saboteurs would be overrepresented, because they end first.
     fn seen(&self, crew: &Crew) -> Seen {
         let full = self.plan.full_batch(crew.workers.len(), crew.untouched);
         let filling = self
@@ -841,7 +841,7 @@ impl Audits {
         self.restored.insert(draw.window);
     }
 
-    /// Whether all results of a window had a second seat, and not all were audited.
+    /// Whether all results of a batch had a second assignment, and not all were audited.
     fn relies_on_pairs(&self, id: BatchId) -> bool {
         let window = self.windows.get(id);
         window.is_some_and(|window| window.audits() < window.results().len())
@@ -857,7 +857,7 @@ impl Audits {
         }
     }
 
-    /// Takes the windows that were drawn from before the restart.
+    /// Takes the batches that were drawn from before the restart.
     pub fn take_restored(&mut self) -> BTreeSet<BatchId> {
         core::mem::take(&mut self.restored)
     }

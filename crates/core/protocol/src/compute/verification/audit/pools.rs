@@ -1,9 +1,9 @@
-//! Pools: windows that close together, share one sample, and become final together.
+//! Pools: batches that close together, share one sample, and become final together.
 //! specs/protocol/verification.md §4.
 //!
-//! A window alone needs about a hundred audits, because a cheat that is found tells on no other
-//! window. In a pool it does: all that is left of the pool is drawn from again, in a larger round.
-//! So a pool needs about five hundred audits however many windows it has, and its bound assumes
+//! A batch alone needs about a hundred audits, because a cheat that is found tells on no other
+//! batch. In a pool it does: all that is left of the pool is drawn from again, in a larger round.
+//! So a pool needs about five hundred audits however many batches it has, and its bound assumes
 //! nothing about the number of saboteurs. The requester runs all of these audits.
 //!
 //! Each result has a secret lot, and a round draws those below its rate. So audits can begin while
@@ -30,7 +30,7 @@ const EARLY_RATE_MIN: f64 = 0.01;
 /// The place of a draw in its pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// The pool's first window.
+    /// The pool's first batch.
     pub pool: BatchId,
     /// Counted from 0.
     pub number: u8,
@@ -38,7 +38,7 @@ pub struct Round {
     pub is_complete: bool,
 }
 
-/// Results of one window that a round has drawn.
+/// Results of one batch that a round has drawn.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
     pub window: BatchId,
@@ -52,7 +52,7 @@ struct Pool {
     /// The results that count towards its tolerance.
     results: u32,
     round: u8,
-    /// Whether its last round is complete, and none of its windows has become void since.
+    /// Whether its last round is complete, and none of its batches was invalidated since.
     is_clean: bool,
 }
 
@@ -98,12 +98,12 @@ impl Lots {
 #[derive(Debug, Default)]
 pub struct Pools {
     pools: BTreeMap<BatchId, Pool>,
-    /// Results that have counted towards a tolerance and become void. As many later ones do not
+    /// Results that have counted towards a tolerance and are invalidated. As many later ones do not
     /// count, or a saboteur could try its luck on the same tasks again and again.
     spent: u32,
     /// The lots of the pool that fills, once it has drawn by them.
     early: Option<Lots>,
-    /// Whether round 0 has exposed a window before its pool closed.
+    /// Whether round 0 has exposed a batch before its pool closed.
     has_failed_early: bool,
 }
 
@@ -115,7 +115,7 @@ impl Pools {
         (rate >= EARLY_RATE_MIN && !self.has_failed_early).then_some(rate)
     }
 
-    /// Draws from the newest results of a window that goes on filling.
+    /// Draws from the newest results of a batch that goes on filling.
     pub fn draw_early(
         &mut self,
         windows: &mut AuditBatches,
@@ -130,7 +130,7 @@ impl Pools {
         tasks
     }
 
-    /// A window that may have been drawn from early is void before its pool has closed.
+    /// A batch that may have been drawn from early is invalidated before its pool has closed.
     ///
     /// All later pools begin with round 1, because the early rate has counted on their results.
     /// Otherwise saboteurs could try round 0 again and again.
@@ -139,7 +139,7 @@ impl Pools {
         self.early = None;
     }
 
-    /// Closes these windows as one pool, of whose results a share `error` may be wrong. On average,
+    /// Closes these batches as one pool, of whose results a share `error` may be wrong. On average,
     /// `hidden` wrong results have already passed audits by workers.
     pub fn close(
         &mut self,
@@ -159,7 +159,7 @@ impl Pools {
         self.draw(windows, pool, number, members, rate(tolerance), lots)
     }
 
-    /// Draws the next round of a pool whose audits are done, and have exposed a window.
+    /// Draws the next round of a pool whose audits are done, and have exposed a batch.
     pub fn repeat(
         &mut self,
         windows: &mut AuditBatches,
@@ -209,7 +209,7 @@ impl Pools {
         draws
     }
 
-    /// A round has drawn from a window, now or before the restart.
+    /// A round has drawn from a batch, now or before the restart.
     pub fn on_drawn(&mut self, windows: &AuditBatches, window: BatchId, round: Round) {
         let pool = self.pools.entry(round.pool).or_default();
         pool.round = round.number;
@@ -221,7 +221,7 @@ impl Pools {
         }
     }
 
-    /// Whether a window may not become final yet, whatever its own audits say.
+    /// Whether a batch may not become final yet, whatever its own audits say.
     pub fn holds_back(&self, windows: &AuditBatches, window: BatchId) -> bool {
         let mut pools = self.pools.values();
         pools.any(|pool| pool.windows.contains(&window) && !pool.has_passed(windows))
@@ -236,7 +236,7 @@ impl Pools {
         }
     }
 
-    /// A window has become void. Its pool, if it has one, needs another round.
+    /// A batch was invalidated. Its pool, if it has one, needs another round.
     pub fn on_invalidated(&mut self, id: BatchId, window: &AuditBatch) {
         if let Some(pool) = self
             .pools
@@ -254,7 +254,7 @@ impl Pools {
         self.spent = self.spent.saturating_add(results);
     }
 
-    /// Forgets a window that has ended.
+    /// Forgets a batch that has ended.
     pub fn remove(&mut self, window: BatchId) {
         self.pools.retain(|_, pool| {
             pool.windows.remove(&window);

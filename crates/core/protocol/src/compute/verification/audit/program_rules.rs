@@ -38,7 +38,7 @@ impl Method {
     }
 }
 
-/// The next step for the ballot of a check.
+/// The next step for the state of a check.
 pub(crate) fn step(ballot: &TaskState, audit: &Audit) -> Step {
     let claimed = ballot.claims().map(|(_, _, outcome)| outcome).next();
     match (ballot.own(), claimed) {

@@ -68,7 +68,7 @@ impl Auditing<'_> {
     fn waiting_for(&self, check: TaskIndex) -> Option<(TaskIndex, Audit)> {
         let task = self.spec.checked_by(check)?;
         let audit = self.tally.get(check).and_then(TaskState::as_check)?;
-        // After a void, another window may hold another result of the task.
+        // After an invalidation, another batch may hold another result of the task.
         let is_held = self.audits.get(task)?.window == audit.window;
         (is_held && !audit.agreed).then_some((task, audit))
     }

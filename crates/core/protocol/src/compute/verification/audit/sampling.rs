@@ -1,5 +1,5 @@
 //! Audits after delivery: which results are drawn, who runs their tasks once more, and what becomes
-//! of their windows. specs/protocol/verification.md §4.
+//! of their batches. specs/protocol/verification.md §4.
 
 use super::{
     batches::{AuditBatch, BatchId},
@@ -43,23 +43,23 @@ const SLOW_AUDITOR: u32 = 4;
 const SLOW_AUDITOR_MIN: Duration = Duration::from_secs(10);
 /// The most late audits that wait to run here at the same time.
 const OWN_AUDITS_MAX: usize = 8;
-/// A part of a window is at least one slice divided by this number. So a worker with short tasks
-/// can continue while the part is audited.
+/// A part of a batch is at least one payment batch divided by this number. So a worker with short
+/// tasks can continue while the part is audited.
 const PARTS_PER_SLICE: usize = 8;
 
-/// Whether more results will go into the windows that fill.
+/// Whether more results will go into the batches that fill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Supply {
     Flowing,
-    /// Workers get no more tasks, so each window closes when its worker has delivered everything.
+    /// Workers get no more tasks, so each batch closes when its worker has delivered everything.
     HandedOut,
-    /// The job pauses or ends, so all windows close.
+    /// The job pauses or ends, so all batches close.
     Over,
 }
 
 /// The part of a job that audits results, borrowed for one step.
 ///
-/// It puts delivered results into windows, draws some of them, and records what the audits show. It
+/// It puts delivered results into batches, draws some of them, and records what the audits show. It
 /// returns the tasks that must run again, and the job sees to that.
 #[derive(Debug)]
 pub struct Auditing<'a> {
@@ -93,8 +93,8 @@ impl Auditing<'_> {
         }
     }
 
-    /// Puts a delivered result into its worker's window, and removes the seats that claimed it.
-    /// `None` if the result is held already.
+    /// Puts a delivered result into its worker's batch, and removes the assignments that claimed
+    /// it. `None` if the result is held already.
     pub fn hold(&mut self, context: &mut Context, delivery: &Delivery) -> Option<BatchId> {
         let task = delivery.result.task;
         let outcome = delivery.result.outcome?;
@@ -104,7 +104,7 @@ impl Auditing<'_> {
             .flatten()
             .find(|&(other, _)| other != delivery.lease);
         let held = self.audits.hold(delivery, outcome, beside)?;
-        // Each worker is paid for the result with its own window.
+        // Each worker is paid for the result with its own batch.
         let row = held.row(task);
         context
             .settlement
@@ -120,7 +120,7 @@ impl Auditing<'_> {
         Some(held.window)
     }
 
-    /// Adapts the plan to the workers that are left, and looks for old windows.
+    /// Adapts the plan to the workers that are left, and looks for old batches.
     pub fn review(&mut self, context: &Context) {
         let crew = crew(context, self.roster, self.tasks);
         self.audits
@@ -129,7 +129,7 @@ impl Auditing<'_> {
         self.audits.review_ages(context.now, &crew);
     }
 
-    /// Draws from the windows that are due.
+    /// Draws from the batches that are due.
     pub fn draw(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
         // The job may turn out too long for this device, and a draw cannot be taken back.
         let plan = self.audits.plan();
@@ -183,7 +183,7 @@ impl Auditing<'_> {
         due.into_iter().filter_map(draw).collect()
     }
 
-    /// The windows to draw from, and whether each closes with this draw.
+    /// The batches to draw from, and whether each closes with this draw.
     fn due(&self, context: &Context, supply: Supply) -> Vec<(BatchId, bool)> {
         let plan = self.audits.plan();
         let is_pooled = self.audits.is_pooled();
@@ -209,7 +209,7 @@ impl Auditing<'_> {
     }
 
     /// The results from which these were drawn are paid when their audits have agreed. A
-    /// cross-checked window may have no audit, so it is paid only when it is final.
+    /// cross-checked batch may have no audit, so it is paid only when it is final.
     fn delay_payment(&self, context: &mut Context, draw: &Draw) {
         if let Some(owner) = self.audits.owner(draw.window)
             && draw.level.is_none()
@@ -299,7 +299,7 @@ impl Auditing<'_> {
         let row = Row::of(task, &audit.outcome, self.parts.len(task));
         for (lease, _) in ballot.agreeing(&audit.outcome) {
             // The auditor has finished the task. It must not get fewer tasks because this result
-            // waits for its window.
+            // waits for its batch.
             if let Some(granted) = self.roster.get_mut(&lease) {
                 granted.close_assignment(task);
             }
@@ -309,7 +309,7 @@ impl Auditing<'_> {
         self.confirm(context, &audit, task, checkers);
     }
 
-    /// Counts an audit of a task's result as agreed, for its window and for its payment.
+    /// Counts an audit of a task's result as agreed, for its batch and for its payment.
     pub fn confirm(
         &mut self,
         context: &mut Context,
@@ -323,7 +323,7 @@ impl Auditing<'_> {
         self.audits.agree(audit, task, checkers);
     }
 
-    /// Takes the windows whose audits have all agreed.
+    /// Takes the batches whose audits have all agreed.
     pub fn take_passed(&mut self) -> Vec<(BatchId, AuditBatch)> {
         self.audits.take_passed()
     }
@@ -333,8 +333,8 @@ impl Auditing<'_> {
         self.audits.take_agreed()
     }
 
-    /// Voids all results of a worker that are not final, because a claim of it was refuted or it
-    /// broke the protocol. Returns their tasks, which other workers must repeat.
+    /// Invalidates all results of a worker that are not final, because a claim of it was refuted or
+    /// it broke the protocol. Returns their tasks, which other workers must repeat.
     pub fn invalidate(&mut self, context: &mut Context, worker: &PeerId) -> Vec<TaskIndex> {
         context.settlement.on_invalidated(self.job, *worker);
         let crew = crew(context, self.roster, self.tasks);
@@ -361,8 +361,8 @@ impl Auditing<'_> {
         tasks
     }
 
-    /// Closes the group of a worker that is about to be voided. If that bans the group, this device
-    /// runs all results of its other workers. Returns the leases of these that have to end.
+    /// Closes the group of a worker that is about to be invalidated. If that bans the group, this
+    /// device runs all results of its other workers. Returns the leases of these that have to end.
     pub fn close_group(&mut self, context: &Context, worker: &PeerId) -> Vec<LeaseId> {
         let is_void = self.audits.cross_checks().would_count(worker);
         let mut leases = Vec::new();
@@ -414,7 +414,7 @@ impl Auditing<'_> {
             self.roster.get(lease).is_some_and(|granted| {
                 let own = granted.usual().unwrap_or_default();
                 let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
-                // A window that closes early brings many audits at once, and most wait their turn.
+                // A batch that closes early brings many audits at once, and most wait their turn.
                 let seat = self.tally.assignment(task, lease);
                 let turn = seat.map_or(granted.last_done(), |seat| seat.assigned);
                 now.since(turn.max(audit.since)) > patience
@@ -451,7 +451,7 @@ impl Auditing<'_> {
     }
 }
 
-/// What the audits have to know about the workers now. Believed ones have no windows.
+/// What the audits have to know about the workers now. Believed ones have no batches.
 pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
     let strangers = roster.live().filter(|(_, granted)| !granted.is_believed());
     // A worker that leaves one lease may have another.
@@ -469,7 +469,7 @@ pub fn candidates(context: &Context, roster: &Roster, audits: &Audits) -> Candid
     roster.candidates(aim(context.reputation.batch_counts(), target).saboteurs)
 }
 
-/// Who of these can check the results of a window.
+/// Who of these can check the results of a batch.
 pub fn odds_for(window: BatchId, able: &Candidates, roster: &Roster, audits: &Audits) -> Odds {
     let owner = audits.first_in(window).map(|held| held.lease);
     let group = owner

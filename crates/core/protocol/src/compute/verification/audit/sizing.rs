@@ -1,6 +1,6 @@
-//! Computes how many audits a window needs. specs/protocol/verification.md §4.
+//! Computes how many audits a batch needs. specs/protocol/verification.md §4.
 //!
-//! A worker's window holds n results, and c of them are wrong. After delivery, k of them are drawn
+//! A worker's batch holds n results, and c of them are wrong. After delivery, k of them are drawn
 //! and executed once more, either by the requester or by other workers. Saboteurs hold a share f of
 //! all leases. So an auditing worker is a saboteur with probability f, and then hides the wrong
 //! result. With
@@ -24,8 +24,8 @@
 //! ```
 //!
 //! Every machine must compute the same k. So logarithms and exponentials come from `libm`, which is
-//! pure Rust, and the rest is IEEE arithmetic. There are no tables. Measured: 0.2 ms for a window
-//! of 10,000 results, 0.6 ms for one of 10,000,000. Windows longer than the largest job count as
+//! pure Rust, and the rest is IEEE arithmetic. There are no tables. Measured: 0.2 ms for a batch
+//! of 10,000 results, 0.6 ms for one of 10,000,000. Batches longer than the largest job count as
 //! that long, because differences of large logarithms lose their digits.
 
 mod worst;
@@ -73,7 +73,7 @@ pub enum AuditedBy {
     Workers,
 }
 
-/// The smallest number of audits with which a window of n results meets the target. `None` if even
+/// The smallest number of audits with which a batch of n results meets the target. `None` if even
 /// n audits do not.
 pub fn audits(n: u32, target: Target, by: AuditedBy) -> Option<u32> {
     audits_of_fast(n, target, target.saboteurs, by)
@@ -111,7 +111,7 @@ pub fn audits_of_fast(n: u32, target: Target, delivered: Ppm, by: AuditedBy) -> 
     Some(low)
 }
 
-/// The mean number of wrong results that are accepted from a window of n, at worst, if other
+/// The mean number of wrong results that are accepted from a batch of n, at worst, if other
 /// workers audit all of it.
 pub fn wrong_at_least(n: u32, target: Target, delivered: Ppm) -> f64 {
     let n = n.clamp(1, limits::TASKS_PER_JOB_MAX);
@@ -120,17 +120,17 @@ pub fn wrong_at_least(n: u32, target: Target, delivered: Ppm) -> f64 {
     worst.find(n).1 * f64::from(n)
 }
 
-/// Whether auditing every result of a window of n meets the target.
+/// Whether auditing every result of a batch of n meets the target.
 pub fn reachable(n: u32, target: Target, by: AuditedBy) -> bool {
     error(n, n, target.saboteurs, by) <= target.error.share()
 }
 
-/// The largest share of accepted results that can be wrong, with k audits in windows of n results.
+/// The largest share of accepted results that can be wrong, with k audits in batches of n results.
 pub fn error(n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> f64 {
     worst_cheat(n, k, saboteurs, by).1
 }
 
-/// The number of wrong results in a window of n that is best for the saboteurs, and the share of
+/// The number of wrong results in a batch of n that is best for the saboteurs, and the share of
 /// accepted results that is wrong then.
 pub fn worst_cheat(n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> (u32, f64) {
     let n = n.min(limits::TASKS_PER_JOB_MAX);
@@ -139,24 +139,24 @@ pub fn worst_cheat(n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> (u32, f64) 
 }
 
 /// The largest share of accepted results that can be wrong, if each task needs `replicas` agreeing
-/// seats and each worker has windows of n results with k audits. Saboteurs are assumed to know all
-/// of their seats, and to cheat only in tasks whose seats are all theirs.
+/// assignments and each worker has batches of n results with k audits. Saboteurs are assumed to
+/// know all of their assignments, and to cheat only in tasks whose assignments are all theirs.
 ///
 /// Of a saboteur's results, a share of f^(r−1) belongs to such tasks. A wrong result is accepted if
-/// all r windows that contain it pass. A right one is accepted if its seats are honest or their
-/// windows pass:
+/// all r batches that contain it pass. A right one is accepted if its assignments are honest or
+/// their batches pass:
 ///
 /// ```text
 /// error = max_{c ≤ n·f^(r−1)}  f·(c/n)·hʳ / (1 − f + f·h)ʳ   ≤ fʳ
 /// ```
 ///
 /// This is `f·x(1−x)^(rk)` of the literature, with draws without replacement, lying auditors, and
-/// voided results that are assigned again. For one seat it equals [`error`].
+/// invalidated results that are assigned again. For one assignment it equals [`error`].
 pub fn replicas_bound(replicas: u8, n: u32, k: u32, saboteurs: Ppm, by: AuditedBy) -> f64 {
     let n = n.min(limits::TASKS_PER_JOB_MAX);
     let f = saboteurs.share();
     let others = libm::pow(f, f64::from(replicas.max(1) - 1));
-    // Windows differ, so the count is rounded up. The promised error is never above that of the
+    // Batches differ, so the count is rounded up. The promised error is never above that of the
     // vote alone.
     let most = libm::ceil(f64::from(n) * others) as u32;
     let worst = Worst::new(n, k.min(n), f, by).with_replicas(replicas.max(1));
@@ -176,17 +176,17 @@ pub fn delivered_by(saboteurs: Ppm, pace: f64) -> Ppm {
     Ppm((f / (honest + f) * 1e6 + 0.5) as u32).max(saboteurs)
 }
 
-/// The share of a saboteur's windows that are voided if it cheats as often as is best for it: 1 −
-/// 1/e. So the share of voided windows shows the share of saboteurs.
+/// The share of a saboteur's batches that are invalidated if it cheats as often as is best for it:
+/// 1 − 1/e. So the share of invalidated batches shows the share of saboteurs.
 const VOIDED_BY_SABOTEURS: Ppm = Ppm(630_000);
 
-/// The share of saboteurs to expect: the assumed one, or a larger one if the windows so far
+/// The share of saboteurs to expect: the assumed one, or a larger one if the batches so far
 /// contradict it.
 ///
-/// They contradict the assumption if `voided` or more of `ended` windows would occur with a
+/// They contradict the assumption if `voided` or more of `ended` batches would occur with a
 /// probability below 5 %. The result is then so large that `voided` or fewer would occur with a
 /// probability of 5 %. (These are the ends of the one-sided 95 % intervals of Clopper and Pearson,
-/// divided by 0.63.) A few windows contradict nothing. Observations never lower the assumption,
+/// divided by 0.63.) A few batches contradict nothing. Observations never lower the assumption,
 /// because hidden cheats do not show.
 pub fn observed(assumed: Ppm, voided: u64, ended: u64) -> Ppm {
     let voided = voided.min(ended);
@@ -240,7 +240,7 @@ fn binomial_tail(count: u64, n: u64, p: f64, side: Ordering) -> f64 {
 mod tests {
     use super::*;
 
-    /// Results in a window.
+    /// Results in a batch.
     const WINDOWS: [u32; 3] = [100, 1_000, 10_000];
     /// In parts per billion.
     const ERRORS: [u32; 3] = [10_000_000, 1_000_000, 100_000];
@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn the_longest_windows_need_what_endless_ones_do() {
         // The least k with max_x f·x·h/(1 − f + f·h) ≤ ε, where h = (1 − x)^k, or (1 − x(1 − f))^k
-        // for late seats.
+        // for late assignments.
         for (by, endless) in [
             (AuditedBy::Requester, [8, 84, 845]),
             (AuditedBy::Workers, [11, 106, 1_056]),
@@ -410,7 +410,7 @@ mod tests {
             (replicas_bound(3, 10, 0, Ppm(200_000), AuditedBy::Requester) - 0.008).abs() < 1e-12
         );
         assert!(of(2, 40) < of(2, 20) && of(2, 20) < of(2, 0));
-        // A clique has all seats of 40 tasks in 990, and would cheat in more if it had more.
+        // A clique has all assignments of 40 tasks in 990, and would cheat in more if it had more.
         let h: f64 = (0..5)
             .map(|drawn| f64::from(950 - drawn) / f64::from(990 - drawn))
             .product();
@@ -420,8 +420,8 @@ mod tests {
             (found - in_all_of_them).abs() < 1e-12,
             "{found} {in_all_of_them}"
         );
-        // f·x(1−x)^(rk) is its limit for long windows, but for the voided results that are seated
-        // again.
+        // f·x(1−x)^(rk) is its limit for long batches, but for the invalidated results that are
+        // assigned again.
         let (rk, f) = (2.0 * 100.0, 0.2);
         let limit = f / (rk + 1.0) * libm::pow(rk / (rk + 1.0), rk);
         let found = replicas_bound(2, 1_000_000, 100, Ppm(200_000), AuditedBy::Requester);

@@ -1,8 +1,8 @@
 //! The addresses at which workers of a job were refuted. specs/protocol/cross-checks.md §1.
 //!
-//! Keys are free, and each void makes all further checks dearer. So a cheat could slow a job down
-//! for ever from one address. But honest devices may share that address, and one refuted key must
-//! not cost them their leases.
+//! Keys are free, and each invalidation makes all further checks dearer. So a cheat could slow a
+//! job down for ever from one address. But honest devices may share that address, and one refuted
+//! key must not cost them their leases.
 
 use crate::mesh::Mesh;
 use alloc::{
@@ -11,7 +11,7 @@ use alloc::{
 };
 use pocketmesh_types::{PeerId, Prefix};
 
-/// The voids that one group can cause before it is banned.
+/// The invalidations that one group can cause before it is banned.
 const VOIDS_MAX: u32 = 2;
 
 /// The groups that are *closed* to new keys, and those of them that are *banned* altogether.

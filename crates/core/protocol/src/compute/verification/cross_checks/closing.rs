@@ -1,4 +1,4 @@
-//! When the windows of a middle job close, and whether workers check them.
+//! When the batches of a middle job close, and whether workers check them.
 //! specs/protocol/cross-checks.md.
 
 use super::tolerance::{Level, Odds};
@@ -21,11 +21,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use pocketmesh_types::{Credits, JobId, JobSpec, limits};
 
-/// A window closes when it holds this much work, because each costs records and a receipt. *Guess*.
+/// A batch closes when it holds this much work, because each costs records and a receipt. *Guess*.
 const WINDOW_WORK: Duration = Duration::from_secs(10);
 /// It also closes with a quarter of the results that its worker may have unpaid.
 const WINDOW_RESULTS: u32 = limits::SLICE_TASKS_DEFAULT / 4;
-/// The closed windows of one worker: half of those that the account of a lease can hold.
+/// The closed batches of one worker: half of those that the account of a lease can hold.
 const CLOSED_MAX: usize = 32;
 /// For this many tasks that are left, a budget keeps the price of one more. They may cost more than
 /// those so far. *Guess*.
@@ -43,7 +43,7 @@ pub struct CrossChecking<'a> {
 }
 
 impl CrossChecking<'_> {
-    /// Closes the windows that are due, and raises the checks of all others after a void.
+    /// Closes the batches that are due, and raises the checks of all others after an invalidation.
     pub fn draw(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
         let due = self
             .audits
@@ -119,7 +119,7 @@ impl CrossChecking<'_> {
     }
 }
 
-/// Whether one cheat alone could change an answer: its unverified key has delivered the window, and
+/// Whether one cheat alone could change an answer: its unverified key has delivered the batch, and
 /// the only checker may be at its address. specs/protocol/cross-checks.md §2.
 fn may_check_itself(
     audits: &Audits,

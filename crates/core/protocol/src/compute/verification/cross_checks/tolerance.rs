@@ -1,9 +1,9 @@
 //! Cross-checks: workers check each other, with one tolerance for the whole job.
 //! specs/protocol/cross-checks.md has the argument.
 //!
-//! Each result gets its checks by lot when its window closes, and windows become final in the order
+//! Each result gets its checks by lot when its batch closes, and batches become final in the order
 //! in which they have closed. So a lie that fails its checks stops all later lies, whichever keys
-//! have told them. Its void then raises the checks of every result that is not final.
+//! have told them. Its invalidation then raises the checks of every result that is not final.
 //!
 //! This module says how many workers check a result. Its caller draws these workers.
 
@@ -18,7 +18,7 @@ use alloc::{
 use pocketmesh_types::{PeerId, TaskIndex};
 use serde::{Deserialize, Serialize};
 
-/// The part of the tolerance that is kept for the time after the first void.
+/// The part of the tolerance that is kept for the time after the first invalidation.
 const LEFT_TO_LATER: f64 = 0.2;
 /// If this many workers do not suffice for a result, the requester runs it. *Guess*.
 const CHECKERS_MAX: usize = 8;
@@ -35,7 +35,7 @@ pub struct Level {
 }
 
 impl Level {
-    /// The level before any void.
+    /// The level before any invalidation.
     pub fn first(tasks: u32) -> Self {
         Self { tasks, voids: 0 }
     }
@@ -176,10 +176,10 @@ impl Rate {
     }
 }
 
-/// A window that waits for its checks, or for earlier windows.
+/// A batch that waits for its checks, or for earlier batches.
 #[derive(Debug)]
 struct Closed {
-    /// The voids that its last draw has allowed for.
+    /// The invalidations that its last draw has allowed for.
     voids: u32,
     /// The chance with which a lie passes the checks so far. It counts as 1 after a restart.
     passes: f64,
@@ -187,7 +187,7 @@ struct Closed {
     results: BTreeMap<TaskIndex, Checkers>,
 }
 
-/// The cross-checked windows of a job that are neither final nor void.
+/// The cross-checked batches of a job that are neither final nor invalidated.
 #[derive(Debug, Default)]
 pub struct CrossChecks {
     level: Option<Level>,
@@ -204,7 +204,7 @@ impl CrossChecks {
         self.level
     }
 
-    /// Closes a window, or raises the checks of an [outdated](Self::outdated) one. Returns the
+    /// Closes a batch, or raises the checks of an [outdated](Self::outdated) one. Returns the
     /// results that need more checks than before. `below(m)` must return a number below m that
     /// nobody could predict.
     pub fn draw(
@@ -247,7 +247,7 @@ impl CrossChecks {
         raised
     }
 
-    /// A window was drawn from before the restart.
+    /// A batch was drawn from before the restart.
     pub fn restore(&mut self, id: BatchId, owner: PeerId, level: Level) {
         self.enter(id, owner, level);
     }
@@ -271,17 +271,17 @@ impl CrossChecks {
         self.closed.get(&window)?.results.get(&task).copied()
     }
 
-    /// Whether a window has closed to be cross-checked.
+    /// Whether a batch has closed to be cross-checked.
     pub fn contains(&self, window: BatchId) -> bool {
         self.closed.contains_key(&window)
     }
 
-    /// Those windows of one worker.
+    /// Those batches of one worker.
     pub fn of(&self, owner: &PeerId) -> impl Iterator<Item = BatchId> {
         self.by_owner.get(owner).into_iter().flatten().copied()
     }
 
-    /// The windows whose last draw was before the last void.
+    /// The batches whose last draw was before the last invalidation.
     pub fn outdated(&self) -> impl Iterator<Item = BatchId> {
         let closed = self.closed.iter();
         closed.filter_map(|(&id, closed)| (!self.is_current(closed)).then_some(id))
@@ -291,7 +291,7 @@ impl CrossChecks {
         self.level.is_some_and(|level| level.voids == closed.voids)
     }
 
-    /// The windows that may become final: those before the first that has not passed.
+    /// The batches that may become final: those before the first that has not passed.
     pub fn released(&self, has_passed: impl Fn(BatchId) -> bool) -> Vec<BatchId> {
         let order = self.order.iter().copied();
         order
@@ -299,7 +299,7 @@ impl CrossChecks {
             .collect()
     }
 
-    /// Forgets a window that has ended.
+    /// Forgets a batch that has ended.
     pub fn remove(&mut self, window: BatchId, owner: &PeerId) {
         if self.closed.remove(&window).is_none() {
             return;
@@ -311,19 +311,19 @@ impl CrossChecks {
     }
 
     /// The requester runs every result of this worker that is not final. Its lies then have no
-    /// chance, so its void raises no checks. The caller must report a void that
-    /// [counts](Self::would_count) before the next draw: that makes the closed windows outdated.
+    /// chance, so its invalidation raises no checks. The caller must report an invalidation that
+    /// [counts](Self::would_count) before the next draw: that makes the closed batches outdated.
     pub fn rerun_all_of(&mut self, owner: PeerId) {
         self.rerun.insert(owner);
     }
 
-    /// Whether a void of this worker would raise the checks.
+    /// Whether an invalidation of this worker would raise the checks.
     pub fn would_count(&self, owner: &PeerId) -> bool {
         self.of(owner).next().is_some() && !self.rerun.contains(owner)
     }
 
-    /// All windows of a worker are void. The reason does not matter: a liar that sees a bad draw
-    /// could otherwise break the protocol, and try again under a new key.
+    /// All batches of a worker are invalidated. The reason does not matter: a liar that sees a bad
+    /// draw could otherwise break the protocol, and try again under a new key.
     pub fn on_invalidated(&mut self, owner: &PeerId) {
         let windows = self.by_owner.remove(owner).unwrap_or_default();
         if let Some(&first) = windows.first()
@@ -336,7 +336,7 @@ impl CrossChecks {
         }
     }
 
-    /// A result has left a window without passing its checks.
+    /// A result has left a batch without passing its checks.
     pub fn on_dropped(&mut self, window: BatchId) {
         if self.contains(window)
             && let Some(level) = &mut self.level

@@ -20,8 +20,8 @@ use pocketmesh_wire::{
 /// The most results under one signature. Measured: beyond 64, a signature's share of a task's cost
 /// no longer matters.
 const BATCH_TASKS_MAX: usize = 256;
-/// Claimed results remembered, to defend them against a void: an audit window, and what arrives
-/// while it is audited.
+/// Claimed results remembered, to defend them against an invalidation: an audit batch, and what
+/// arrives while it is audited.
 const CLAIMED_RESULTS_MAX: usize = 2 * limits::WINDOW_RESULTS_MAX as usize;
 /// Claims remembered until they are acknowledged: as many tiny ones as fit into a round trip.
 const CLAIMS_KEPT_MAX: usize = 1024;
@@ -67,7 +67,7 @@ pub struct ClaimedResult {
 /// The results of a lease.
 ///
 /// A result is kept with its outputs until the requester has acknowledged its claim. After that,
-/// only the [`ClaimedResult`] remains, as a defence against a wrong void.
+/// only the [`ClaimedResult`] remains, as a defence against a wrong invalidation.
 #[derive(Debug, Default)]
 pub struct Results {
     /// Results that the requester may not have yet. Boxed, because a tree moves its values.

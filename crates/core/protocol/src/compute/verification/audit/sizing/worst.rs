@@ -1,4 +1,4 @@
-//! Finds how often saboteurs should cheat in a window of n results with k audits. The parent module
+//! Finds how often saboteurs should cheat in a batch of n results with k audits. The parent module
 //! has the formulas.
 
 use super::AuditedBy;
@@ -18,7 +18,7 @@ pub(super) struct Worst {
 }
 
 impl Worst {
-    /// For tasks with one seat, and saboteurs that are as fast as the others.
+    /// For tasks with one assignment, and saboteurs that are as fast as the others.
     pub(super) fn new(n: u32, k: u32, f: f64, by: AuditedBy) -> Self {
         Self {
             n,
@@ -36,7 +36,7 @@ impl Worst {
         Self { share, ..self }
     }
 
-    /// For tasks whose seats must all agree.
+    /// For tasks whose assignments must all agree.
     pub(super) fn with_replicas(self, seats: u8) -> Self {
         Self { seats, ..self }
     }
@@ -69,7 +69,7 @@ impl Worst {
         (low, libm::exp(self.ln_error(low)))
     }
 
-    /// The logarithm of the error with c wrong results in a window.
+    /// The logarithm of the error with c wrong results in a batch.
     fn ln_error(&self, c: u32) -> f64 {
         let ln_h = self.ln_unexposed(c);
         let accepted = libm::log(1.0 - self.share + self.share * libm::exp(ln_h));
@@ -77,7 +77,7 @@ impl Worst {
         wrong + f64::from(self.seats) * (ln_h - accepted)
     }
 
-    /// The logarithm of the probability that no audit exposes a window with c wrong results.
+    /// The logarithm of the probability that no audit exposes a batch with c wrong results.
     fn ln_unexposed(&self, c: u32) -> f64 {
         let Self { n, k, f, by, .. } = *self;
         // The fewest wrong results that a draw can contain.

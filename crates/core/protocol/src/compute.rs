@@ -40,7 +40,8 @@ pub use effect::{Attempt, Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded, Retry};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
 pub use options::{AnswerRisk, FanIn, Inputs, JobOptions, Placement, ReduceSpec, TrustOptions};
-pub use record::{Course, End, FinalTask, Record, ReduceError};
+pub use record::{Course, FinalTask, Record, ReduceError};
+pub use status::End;
 pub use timer::Timer;
 
 use crate::{

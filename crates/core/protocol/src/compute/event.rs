@@ -1,6 +1,6 @@
 //! What the service of computing reports for the log.
 
-use super::record::{End, ReduceError};
+use super::{record::ReduceError, status::End};
 use core::time::Duration;
 use pocketmesh_types::{JobId, LeaseId, OfferId, PeerId, Price, TaskIndex};
 use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};

@@ -4,7 +4,7 @@
 use crate::{
     compute::{
         options::{AnswerRisk, Inputs, Placement, ReduceSpec, TrustOptions},
-        status::{Counts, Summary},
+        status::{Counts, End, Summary},
         verification::{
             audit::{batches::BatchId, pools::Round},
             cross_checks::tolerance::Level,
@@ -274,21 +274,6 @@ pub enum Course {
     Paused,
     /// Audit the results that were delivered, and then end in this way.
     Ending(End),
-}
-
-/// How a job ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum End {
-    /// Every task has a final outcome.
-    Complete,
-    /// Some tasks could not be decided.
-    Partial,
-    /// Its owner stopped it.
-    Stopped,
-    /// Its deadline passed. Some tasks are not done.
-    Expired,
-    /// As many tasks have failed as its owner has allowed. The others may not be done.
-    FailedTooOften,
 }
 
 /// Why a reduction failed.

@@ -5,7 +5,7 @@
 
 use crate::{
     compute::{
-        End, LeaseEnded, dispatch::leases::lease::Relation, lifecycle::estimate::Bottleneck,
+        LeaseEnded, dispatch::leases::lease::Relation, lifecycle::estimate::Bottleneck,
         verification::groups::Census,
     },
     reputation::BatchCounts,
@@ -40,6 +40,21 @@ pub enum Phase {
     Storing(End),
     /// The record is on disk. Late claims are accepted for a few seconds.
     Over(End),
+}
+
+/// How a job ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum End {
+    /// Every task has a final outcome.
+    Complete,
+    /// Some tasks could not be decided.
+    Partial,
+    /// Its owner stopped it.
+    Stopped,
+    /// Its deadline passed. Some tasks are not done.
+    Expired,
+    /// As many tasks have failed as its owner has allowed. The others may not be done.
+    FailedTooOften,
 }
 
 /// What a job has counted.

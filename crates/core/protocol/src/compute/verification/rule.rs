@@ -7,7 +7,7 @@
 //! Everything here is pure: it sends nothing, and knows neither time nor randomness.
 
 use super::{
-    audit::program_rules::{self, Method},
+    audit::program_rules::Method,
     task_state::{Audit, Stage, TaskState},
 };
 use alloc::vec::Vec;
@@ -143,7 +143,7 @@ fn step_of_audit(ballot: &TaskState, audit: &Audit) -> Step {
     let mut claims = ballot.claims().map(|(_, _, outcome)| outcome);
     match ballot.own() {
         _ if !committed.is_empty() => Step::Reveal(committed),
-        _ if audit.method != Method::Rerun => program_rules::step(ballot, audit),
+        _ if audit.method != Method::Rerun => step_of_check(ballot, audit),
         // Our own run has the last word.
         Some(own) if !audit.agreed || own != audit.outcome => Step::Decide(own),
         Some(_) => Step::Wait,
@@ -156,4 +156,25 @@ fn step_of_audit(ballot: &TaskState, audit: &Audit) -> Step {
         None if ballot.auditors_missing() > 0 => Step::Assign,
         None => Step::Wait,
     }
+}
+
+/// The next step for the state of a check.
+fn step_of_check(ballot: &TaskState, audit: &Audit) -> Step {
+    let claimed = ballot.claims().map(|(_, _, outcome)| outcome).next();
+    match (ballot.own(), claimed) {
+        _ if audit.agreed => Step::Wait,
+        (Some(own), _) => Step::Checked(own),
+        _ if audit.own => Step::RunHere,
+        (_, Some(said)) if audit.method == Method::Check && is_silent_pass(&said) => {
+            Step::Checked(said)
+        }
+        // Otherwise an auditor could make us run whole tasks, or bill output, at no risk.
+        (_, Some(_)) => Step::RunHere,
+        _ if ballot.assignments().is_empty() => Step::Assign,
+        _ => Step::Wait,
+    }
+}
+
+fn is_silent_pass(outcome: &Outcome) -> bool {
+    outcome.is_plain_success() && outcome.stdout.is_empty()
 }

@@ -1,9 +1,5 @@
-//! The rules for audits by a checking program. specs/protocol/verification.md §11.
+//! Which audits a checking program does. specs/protocol/verification.md §11.
 
-use crate::compute::verification::{
-    rule::Step,
-    task_state::{Audit, TaskState},
-};
 use pocketmesh_types::Outcome;
 
 /// A check does not see the claimed fuel. So one audit in this many runs the program. *Guess*.
@@ -36,25 +32,4 @@ impl Method {
             Self::Check
         }
     }
-}
-
-/// The next step for the state of a check.
-pub(crate) fn step(ballot: &TaskState, audit: &Audit) -> Step {
-    let claimed = ballot.claims().map(|(_, _, outcome)| outcome).next();
-    match (ballot.own(), claimed) {
-        _ if audit.agreed => Step::Wait,
-        (Some(own), _) => Step::Checked(own),
-        _ if audit.own => Step::RunHere,
-        (_, Some(said)) if audit.method == Method::Check && is_silent_pass(&said) => {
-            Step::Checked(said)
-        }
-        // Otherwise an auditor could make us run whole tasks, or bill output, at no risk.
-        (_, Some(_)) => Step::RunHere,
-        _ if ballot.assignments().is_empty() => Step::Assign,
-        _ => Step::Wait,
-    }
-}
-
-fn is_silent_pass(outcome: &Outcome) -> bool {
-    outcome.is_plain_success() && outcome.stdout.is_empty()
 }

@@ -46,10 +46,10 @@ use pocketmesh_types::{
 pub struct Accounts {
     me: PeerId,
     books: Books,
-    /// Channels of vouchers that we gave, by payee and channel, each with the amount that was
+    /// Channels of vouchers that we gave, by payee and number, each with the amount that was
     /// acknowledged.
     given: BTreeMap<PeerId, BTreeMap<u32, (Channel, Credits)>>,
-    /// Channels of vouchers that we received, by client and channel.
+    /// Channels of vouchers that we received, by client and number.
     received: BTreeMap<PeerId, BTreeMap<u32, Channel>>,
     seats: Seats,
     agreements: Agreements,

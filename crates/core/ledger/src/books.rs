@@ -230,7 +230,7 @@ impl Books {
     }
 
     /// Reserves an amount that will be posted later. It counts against the limits of both accounts
-    /// until it is [invalidated](Self::void).
+    /// until it is [void](Self::void).
     pub fn reserve(
         &mut self,
         peer: PeerId,

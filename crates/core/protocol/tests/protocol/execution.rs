@@ -247,7 +247,7 @@ impl Worker {
             input,
             outcome: outcome(text),
         };
-        self.act(|execution, context| execution.on_invalidated(context, REQUESTER, &void))
+        self.act(|execution, context| execution.on_void(context, REQUESTER, &void))
     }
 
     fn waited(&self) -> u64 {

@@ -84,7 +84,7 @@ impl JobLog {
     }
 
     fn span_of_run(&self, run: RunId, peer: &Peer) -> Span {
-        match (peer.seat_of(run), peer.jobs().task_of(&run)) {
+        match (peer.assignment_of(run), peer.jobs().task_of(&run)) {
             (Some((lease, task)), _) => span(self.job_of(lease, peer), Some(task)),
             (_, Some((job, task))) => span(Some(job), Some(task)),
             _ => span(peer.jobs().reduced_by(&run), None),

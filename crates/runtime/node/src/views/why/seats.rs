@@ -31,7 +31,7 @@ impl Seats {
         let seat = SeatRow {
             audit: grid::is_audited(job, task),
             assigned: Some(now()),
-            ..assignment_of(worker)
+            ..seat_of(worker)
         };
         self.add((task, job.id()), seat);
     }
@@ -105,7 +105,7 @@ impl Seats {
                     0,
                     SeatRow {
                         digest,
-                        ..assignment_of(worker)
+                        ..seat_of(worker)
                     },
                 );
             }

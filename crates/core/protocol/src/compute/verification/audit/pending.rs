@@ -149,7 +149,7 @@ pub struct Agreement {
 /// 3. For some results, [`draw`](Self::draw), and [`agree`](Self::agree) when the audit confirms
 ///    it.
 /// 4. [`take_passed`](Self::take_passed), when all audits of the batch have agreed, or
-///    [`void`](Self::void), when a claim of the worker was refuted.
+///    [`invalidate`](Self::invalidate), when a claim of the worker was refuted.
 ///
 /// An audit is a task like any other, so that its worker cannot tell it from other work.
 #[derive(Debug)]

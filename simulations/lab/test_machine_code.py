@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from lab import BINARY, CABLE, IS_LONG, PLAIN, until, write
 
-LISTED = Path(__file__).parents[2] / "crates/runtime/node/src/blobs/machine_code.json"
+LISTED = Path(__file__).parents[2] / "crates/runtime/local/src/machine_code.json"
 SCRIPTS = {
     "python": "print(sum(range(10)))",
     "python-numpy": "import numpy; print(numpy.arange(10).sum())",

@@ -25,8 +25,9 @@ mod system;
 
 use cli::{Cli, Command, usage};
 use pocketmesh_cli::outcome;
-use pocketmesh_node::native::{INIT_COMMAND, init_main};
-use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
+use pocketmesh_local::sandbox::EXECUTOR_COMMAND;
+use pocketmesh_native::{INIT_COMMAND, init_main};
+use pocketmesh_sandbox::platform::survive_forbidden_calls;
 use std::process::ExitCode;
 use tokio::runtime::Builder;
 
@@ -43,7 +44,9 @@ fn main() -> ExitCode {
     mimalloc::option_set(mimalloc::sys::mi_option_arena_eager_commit, 0);
     // These seal themselves off at once, so they must start without threads, open files or a runtime.
     match std::env::args_os().nth(1) {
-        Some(command) if command == EXECUTOR_COMMAND => return pocketmesh_node::executor_main(),
+        Some(command) if command == EXECUTOR_COMMAND => {
+            return pocketmesh_sandbox::sealed::executor_main();
+        }
         Some(command) if command == INIT_COMMAND => {
             return init_main().unwrap_or_else(|error| outcome::Error::failed(error).report());
         }

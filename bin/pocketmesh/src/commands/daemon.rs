@@ -19,8 +19,9 @@ use pocketmesh_cli::{
 };
 use pocketmesh_home::{Home, address};
 use pocketmesh_io::spawn;
-use pocketmesh_node::sabotage::{Sabotage, Saboteur};
-use pocketmesh_node::{LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
+use pocketmesh_node::{LoopError, Options, Ready, RunError, WrapExecutor};
+use pocketmesh_sandbox::sabotage::{Sabotage, Saboteur};
+use pocketmesh_store::LogFile;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -194,7 +195,7 @@ fn restart(context: &Context) -> Error {
     // The owner may have changed that setting since the start.
     let mut arguments = std::env::args_os().filter(|argument| argument != "--private");
     let name = arguments.next().unwrap_or_else(|| "pocketmesh".into());
-    let started = pocketmesh_node::sandbox::this_binary();
+    let started = pocketmesh_local::sandbox::this_binary();
     let failed = started.map_or_else(
         |error| error,
         |binary| Command::new(binary).arg0(name).args(arguments).exec(),
@@ -247,7 +248,7 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
         (_, 0) => {
             "error,pocketmesh=warn,pocketmesh_node::views::owner_log=info,\
              pocketmesh_node::disk::retention=info,pocketmesh_node::compute::ahead=info,\
-             pocketmesh_node::compute::machine_code=info"
+             pocketmesh_local::machine_code=info"
         }
         (_, 1) => "warn,pocketmesh=info,pocketmesh_node=info",
         (_, 2) => {

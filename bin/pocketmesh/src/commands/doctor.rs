@@ -30,8 +30,9 @@ use pocketmesh_home::{
     Home, OpenError,
     grants::{Kind, Table},
 };
+use pocketmesh_native as native;
 use pocketmesh_node::grants::can_lend;
-use pocketmesh_node::{lost_journals, native, reasons};
+use pocketmesh_node::{lost_journals, reasons};
 use serde::Serialize;
 
 /// The subject of findings about the contents of the data folder.

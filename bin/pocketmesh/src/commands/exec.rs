@@ -24,10 +24,10 @@ use pocketmesh_jobs::{
     script::{Packages, Script},
     sources::{Source, checks::TASK_INPUT},
 };
-use pocketmesh_node::local::{
-    self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
+use pocketmesh_local::{
+    self as local, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
+    misses::{folder::OwnerFolder, rules},
 };
-use pocketmesh_node::misses::{folder::OwnerFolder, rules};
 use pocketmesh_types::job::{TaskLimits, check_names};
 use pocketmesh_types::placeholder::{Row, with_index};
 use pocketmesh_types::{Output, WorkingFolder, placeholder};

@@ -17,11 +17,11 @@ use pocketmesh_home::{
     Home, Size,
     grants::{Grant, Kind, Row},
 };
-use pocketmesh_node::grants::can_lend;
-use pocketmesh_node::native::{
+use pocketmesh_native::{
     has_gpu,
     loans::{self, Loan},
 };
+use pocketmesh_node::grants::can_lend;
 use pocketmesh_types::native::check_names;
 use serde_json::json;
 
@@ -89,7 +89,7 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     if loan.gpu && !has_gpu() {
         output::note("warning: this device shows no GPU, but would get the tasks that need one");
     }
-    if let Err(why) = pocketmesh_node::native::can_mount(&context.dir) {
+    if let Err(why) = pocketmesh_native::can_mount(&context.dir) {
         output::note(format!(
             "warning: it gets no task that sends files, because {why}"
         ));

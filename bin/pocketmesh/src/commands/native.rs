@@ -17,7 +17,7 @@ use pocketmesh_cli::{
     ui::question::confirm,
 };
 use pocketmesh_home::grants::{Grant, Kind, Row};
-use pocketmesh_node::native::{self, log};
+use pocketmesh_native::{self as native, log};
 use pocketmesh_types::{PeerId, text::quoted};
 
 /// What this device is called, whatever name it has in a fleet.

@@ -11,8 +11,8 @@ use pocketmesh_cli::{
 use pocketmesh_home::Home;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_jobs::program::{BUILTIN, builtin_named};
-use pocketmesh_node::local::{self, Module, Options};
-use pocketmesh_node::{machine_code::Listing, sandbox::Target};
+use pocketmesh_local::{self as local, Module, Options, code_files::Listing};
+use pocketmesh_sandbox::Target;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

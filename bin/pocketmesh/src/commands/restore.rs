@@ -9,9 +9,9 @@ use pocketmesh_cli::{
     system::wait,
 };
 use pocketmesh_io::files::sync_all_of;
-use pocketmesh_node::LockError;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
 use pocketmesh_node::folder::restore::{self, Mismatch, Prepared, Report, RestoreError, Restored};
+use pocketmesh_store::LockError;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

@@ -19,7 +19,7 @@ use child::{Role, Setup};
 use futures::future::{join_all, try_join_all};
 use pocketmesh_api::{Peer, peer::LIST_PEERS};
 use pocketmesh_cli::{format::quantity, outcome::Error};
-use pocketmesh_node::sabotage::Sabotage;
+use pocketmesh_sandbox::sabotage::Sabotage;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;

@@ -8,7 +8,7 @@ use pocketmesh_home::{
     Home,
     grants::{Grant, Kind, Row, Table},
 };
-use pocketmesh_node::native;
+use pocketmesh_native as native;
 use std::{fs, process::Command};
 
 const RISK: &str = "cannot seal the sandbox";

@@ -14,7 +14,7 @@ use pocketmesh_home::{
     Home,
     grants::{Grant, Kind, Row, Table},
 };
-use pocketmesh_node::native;
+use pocketmesh_native as native;
 use serde_json::json;
 use std::{env, fs};
 

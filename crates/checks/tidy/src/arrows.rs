@@ -125,6 +125,7 @@ const RESTRICTIONS: &[Restriction] = &[
         only_in: &[
             "crates/runtime/home",
             "crates/runtime/host",
+            "crates/runtime/local",
             "crates/runtime/node",
             PLUGS,
             SIMULATOR,

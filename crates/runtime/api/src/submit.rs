@@ -11,6 +11,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 
+/// A file continues in another blob at the first boundary between parts after this many bytes, well
+/// below the largest blob allowed.
+pub const SEGMENT_BYTES: u64 = 512 << 20;
+
+/// The daemon holds the paths of all tasks in memory while it lists their files.
+pub const INDEXED_TASKS_MAX: u32 = 100_000;
+
 /// A program that breaks a rule is refused with a [`Refusal`](crate::Refusal).
 pub const CHECK_PROGRAMS: Endpoint<Json<JobPrograms>, CheckedPrograms> = Endpoint::post(
     "/v1/programs/check",

@@ -6,7 +6,7 @@ use clap::{
     error::ContextKind,
 };
 use pocketmesh_inputs::walk::is_whole;
-use pocketmesh_node::sabotage::Sabotage;
+use pocketmesh_sandbox::sabotage::Sabotage;
 use std::{error::Error, num::ParseIntError, path::PathBuf};
 
 /// Parses a path. No shell expands a `~` in a job file, in a variable, or after `--flag=`.

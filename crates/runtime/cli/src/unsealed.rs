@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use pocketmesh_home::{Home, Sandbox};
-use pocketmesh_node::local;
+use pocketmesh_local as local;
 
 pub const RISK: &str = "this system cannot seal the sandbox, so a program that broke out of \
                     WebAssembly would reach your files (see `doctor`)";

@@ -10,7 +10,7 @@ use pocketmesh_api::blob::PUT_BLOB;
 use pocketmesh_api::builtin::LIST_PROGRAMS;
 use pocketmesh_api::{Blob, Builtin, Client};
 use pocketmesh_cli::{outcome::Error, system::whole_file};
-use pocketmesh_node::local::Module;
+use pocketmesh_local::Module;
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::PROGRAM_BYTES_MAX;

@@ -9,7 +9,6 @@ pub mod flows;
 mod holders;
 #[cfg(test)]
 mod hostile_tests;
-pub mod machine_code;
 pub mod notes;
 mod queue;
 #[cfg(test)]
@@ -31,7 +30,6 @@ use futures::{
     AsyncWriteExt, future,
     stream::{self, StreamExt, TryStreamExt},
 };
-use machine_code::CodeFiles;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
@@ -39,6 +37,7 @@ use pocketmesh_blobs::{
 };
 use pocketmesh_host::admission::{Admitted, Gate};
 use pocketmesh_io::{STALL_TIMEOUT, spawn, spawn_blocking};
+use pocketmesh_local::{code_files::CodeFiles, machine_code::Download};
 use pocketmesh_network::{Event, Handle, Window};
 use pocketmesh_protocol::{Input, Item, measures};
 use pocketmesh_types::{BlobId, Folder, Outcome, Output, PeerId, Prefix, limits};
@@ -580,12 +579,15 @@ impl Exchange {
             .await
     }
 
+    pub(crate) fn download_from_neighbours(&self) -> Download {
+        let exchange = self.clone();
+        Arc::new(move |blob, progress| {
+            Box::pin(exchange.clone().fetch_from_neighbours(blob, progress))
+        })
+    }
+
     /// Fetches a blob that any connected peer may have, and opens it. Nothing is announced.
-    pub(crate) async fn fetch_from_neighbours(
-        self,
-        blob: Output,
-        progress: Arc<Progress>,
-    ) -> Option<File> {
+    async fn fetch_from_neighbours(self, blob: Output, progress: Arc<Progress>) -> Option<File> {
         if self.network.peers().await.ok()?.is_empty() {
             sleep(FIRST_NEIGHBOURS).await;
         }

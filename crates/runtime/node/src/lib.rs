@@ -5,7 +5,7 @@
 //! what is owed.
 //!
 //! [`chain`] plugs into a running daemon. The other public modules need none: they read a data
-//! folder, or run a single task.
+//! folder.
 //!
 //! A module imports only those below it in this table. `crates/checks/tidy` reads it, and checks that.
 //!
@@ -47,20 +47,14 @@ mod shortage;
 mod statements;
 mod views;
 
-pub use blobs::machine_code;
-pub use compute::{local, misses, proofs, sandbox, sent::INDEXED_TASKS_MAX, split::SEGMENT_BYTES};
+pub use compute::proofs;
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::{inspect_rules, read_device_log, words::of_rule as pause_of};
 pub use disk::{network::open_in_network, set_aside::lost_journals, upgrade};
 pub use driver::LoopError;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
-pub use pocketmesh_blobs::WriteBack;
-pub use pocketmesh_device as sensing;
-pub use pocketmesh_native as native;
-pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_storage::saved_words;
-pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::sharing::shares::ModelShares;
@@ -73,6 +67,6 @@ pub use services::{
         Storage,
         settings::{Keep, keeping_restriction},
     },
-    studies::Studies,
+    studies::{Studies, sandbox::PrivateSandbox},
 };
 pub use views::{reasons, support, wallet};

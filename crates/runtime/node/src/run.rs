@@ -6,9 +6,7 @@ pub use error::RunError;
 
 use crate::{
     blobs,
-    compute::{
-        ahead::AheadOfNeed, machine_code::MachineCode, models::Models, runner::QUEUE_LEN, sandbox,
-    },
+    compute::{ahead::AheadOfNeed, models::Models, runner::QUEUE_LEN},
     control::{ControlServer, loopback},
     credit,
     device::Device,
@@ -23,6 +21,7 @@ use pocketmesh_home::services::{Change, announce};
 use pocketmesh_home::{Home, mesh, space::DiskMonitor};
 use pocketmesh_host::Declaration;
 use pocketmesh_io::spawn;
+use pocketmesh_local::{machine_code::MachineCode, sandbox};
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{Config, settlement::SettlementConfig};
 use pocketmesh_sandbox::{Blob, Executor, Loader, OutputStore};

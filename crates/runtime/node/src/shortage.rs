@@ -4,18 +4,10 @@
 //! in another way is put aside with its [`Shortage`], and repeated at the next check of the device.
 //! The protocol never learns of the failure, so it gives up no task and blames no worker.
 
-use pocketmesh_io::is_shortage;
 use std::{
     io::{self, ErrorKind},
     os::unix::net::UnixStream,
-    thread,
-    time::{Duration, Instant},
 };
-
-/// How long a download waits for the end of a shortage. It keeps a thread, also if its caller has
-/// gone. After that it fails, and the result stays. *Guess*.
-const DOWNLOAD_WAITS: Duration = Duration::from_secs(60);
-const DOWNLOAD_PAUSE: Duration = Duration::from_millis(100);
 
 /// What work waits for.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,20 +46,6 @@ impl Shortage {
         match self {
             Self::Room(bytes) => *bytes,
             Self::Device(_) => 0,
-        }
-    }
-}
-
-/// Opens what a download reads next, and waits while that fails by a shortage. Never call this in
-/// the event loop.
-pub fn outlast<T, E: Into<io::Error>>(open: impl Fn() -> Result<T, E>) -> io::Result<T> {
-    let began = Instant::now();
-    loop {
-        match open().map_err(Into::into) {
-            Err(error) if is_shortage(&error) && began.elapsed() < DOWNLOAD_WAITS => {
-                thread::park_timeout(DOWNLOAD_PAUSE);
-            }
-            opened => return opened,
         }
     }
 }

@@ -5,7 +5,8 @@
 
 use pocketmesh_cli::{context::Context, outcome::Error, unsealed};
 use pocketmesh_home::{Home, InitError, InitOptions, confirm_network};
-use pocketmesh_node::{FolderLock, lock_folder, open_in_network};
+use pocketmesh_node::{lock_folder, open_in_network};
+use pocketmesh_store::FolderLock;
 use std::ffi::OsString;
 use std::fs;
 use std::io;

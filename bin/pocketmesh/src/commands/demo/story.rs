@@ -11,7 +11,7 @@ use pocketmesh_cli::{
     outcome::Error,
     output,
 };
-use pocketmesh_node::sabotage::Sabotage;
+use pocketmesh_sandbox::sabotage::Sabotage;
 use pocketmesh_types::{PeerId, Regime};
 use serde_json::json;
 use std::path::Path;

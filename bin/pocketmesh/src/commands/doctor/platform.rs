@@ -2,7 +2,7 @@
 
 use super::finding::Finding;
 use pocketmesh_home::{Sandbox, SandboxExecutor};
-use pocketmesh_node::sandbox::{Platform, has_address_space_for};
+use pocketmesh_sandbox::platform::{Platform, has_address_space_for};
 use std::process::Command;
 
 /// The API level of Android 12, which began to kill the child processes of apps.

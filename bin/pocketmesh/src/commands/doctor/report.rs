@@ -12,9 +12,12 @@ use pocketmesh_cli::{
     outcome::{Exit, Outcome},
     output,
 };
+use pocketmesh_device::{
+    Battery, Reason,
+    log::{Entry, Event},
+    total_memory,
+};
 use pocketmesh_home::Size;
-use pocketmesh_node::sensing::log::{Entry, Event};
-use pocketmesh_node::sensing::{Battery, Reason, total_memory};
 use pocketmesh_node::{inspect_rules, pause_of, read_device_log};
 use pocketmesh_types::text::span;
 use serde::Serialize;

@@ -9,9 +9,9 @@ use pocketmesh_cli::format::{
 };
 use pocketmesh_home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::{self as local, LocalTask, Module};
 use pocketmesh_node::DEFAULT_CEILING;
-use pocketmesh_node::local::{self, LocalTask, Module};
-use pocketmesh_node::sandbox::Platform;
+use pocketmesh_sandbox::platform::Platform;
 use pocketmesh_types::Price;
 
 /// The smallest program: `(module (func (export "_start")))`.

@@ -1,7 +1,7 @@
 //! What the kernel protects the system from if a program breaks out of its executor.
 
 use super::finding::Finding;
-use pocketmesh_node::local::Seal;
+use pocketmesh_sandbox::sealed::Seal;
 
 /// One kernel feature that seals an executor: what it does, what its absence means, and the remedy.
 struct Feature {

@@ -2,7 +2,7 @@
 
 use pocketmesh_cli::format::{quantity, terminal::one_line};
 use pocketmesh_home::Size;
-use pocketmesh_node::local::{LocalFile, LocalRun};
+use pocketmesh_local::{LocalFile, LocalRun};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Hash, Outcome, Output, ProfileId};
 use serde::Serialize;

@@ -9,7 +9,7 @@ use pocketmesh_jobs::{
     program::Program,
     script::{Packages, Script},
 };
-use pocketmesh_node::local::{LocalFile, LocalRun, RepeatedTask};
+use pocketmesh_local::{LocalFile, LocalRun, RepeatedTask};
 use pocketmesh_types::tree::Tree;
 use pocketmesh_types::{Lookups, Outcome, Output};
 

@@ -19,7 +19,7 @@ use pocketmesh_cli::{
     ui::{activity::Activity, question::confirm},
 };
 use pocketmesh_node::{
-    local::PrivateSandbox,
+    PrivateSandbox,
     study::{
         Invitation, accountant,
         answer::{self, WorkError},

@@ -8,7 +8,7 @@ use pocketmesh_cli::{
     outcome::{Error, Outcome},
 };
 use pocketmesh_node::{
-    local::PrivateSandbox,
+    PrivateSandbox,
     study::{
         answer,
         file::Draft,

@@ -4,7 +4,7 @@ use super::Opening;
 use pocketmesh_api::Client;
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::{Home, InitOptions};
-use pocketmesh_node::sabotage::Sabotage;
+use pocketmesh_sandbox::sabotage::Sabotage;
 use pocketmesh_types::PeerId;
 use serde::Deserialize;
 use std::fs::File;

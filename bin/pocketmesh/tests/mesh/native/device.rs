@@ -2,7 +2,7 @@
 
 use crate::program::{Ended, Place, text_of, typed};
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, poll};
-use pocketmesh_node::native::is_root;
+use pocketmesh_native::is_root;
 use serde_json::Value;
 use std::{fs, os::unix::fs::chown, path::Path, process::Command};
 

@@ -4,7 +4,7 @@ use crate::{context::Context, ui::progress_log::ProgressLog};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use pocketmesh_api::Builtin;
 use pocketmesh_home::Size;
-use pocketmesh_node::local::{Module, Step};
+use pocketmesh_local::{Module, Step};
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};

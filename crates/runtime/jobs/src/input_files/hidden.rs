@@ -7,7 +7,7 @@ use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{self as api, Chunk, Client};
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_inputs::walk::{Links, Walk};
-use pocketmesh_node::local::LocalFile;
+use pocketmesh_local::LocalFile;
 use pocketmesh_types::working_folder::{HIDDEN_NAMES, HiddenEntry};
 use pocketmesh_types::{BlobId, folder::PARTIAL_PREFIX, tree};
 use std::collections::BTreeSet;

@@ -10,7 +10,10 @@ use pocketmesh_api::report::TaskState;
 use pocketmesh_api::{Client, FailedTask, JobState, Report, ResultScope};
 use pocketmesh_api::{result::LIST_FILES, task::LIST_ORIGINS};
 use pocketmesh_cli::{context::Context, format::quantity, outcome::Error};
-use pocketmesh_node::misses::{folder::OwnerFolder, rules, rules::Written};
+use pocketmesh_local::misses::{
+    folder::OwnerFolder,
+    rules::{self, Written},
+};
 use pocketmesh_types::{Lookups, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

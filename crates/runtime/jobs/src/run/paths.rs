@@ -6,9 +6,8 @@ use crate::{
     result_folder::returned,
     sources::Source,
 };
-use pocketmesh_api::{Refusal, Split};
+use pocketmesh_api::{Refusal, Split, submit::INDEXED_TASKS_MAX};
 use pocketmesh_cli::outcome::Error;
-use pocketmesh_node::INDEXED_TASKS_MAX;
 use pocketmesh_types::job::check_names;
 use pocketmesh_types::limits::TREE_FILES_MAX;
 use pocketmesh_types::native::{InvalidNative, plain_path, returned_paths};

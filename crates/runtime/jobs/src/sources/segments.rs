@@ -4,12 +4,13 @@
 
 use crate::sources::{Source, checks, remote};
 use futures::{SinkExt, StreamExt, channel::mpsc};
-use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split, blob::PUT_BLOB};
+use pocketmesh_api::{
+    self as api, Chunk, Chunks, Client, Split, blob::PUT_BLOB, submit::SEGMENT_BYTES,
+};
 use pocketmesh_cli::{
     outcome::Error,
     ui::{activity::Activity, transfer},
 };
-use pocketmesh_node::SEGMENT_BYTES;
 use pocketmesh_types::limits::BLOB_BYTES_MAX;
 use std::io;
 

@@ -1,13 +1,13 @@
 //! Fetches or compiles the Python runtimes before the first task needs them, while this device
 //! waits for work. specs/protocol/machine-code.md §4.
 
-use super::{
-    machine_code::MachineCode,
-    sandbox::{self, ExecutorOptions},
-};
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_home::{Config, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::{
+    machine_code::MachineCode,
+    sandbox::{self, ExecutorOptions},
+};
 use pocketmesh_protocol::admission::Admission;
 use pocketmesh_sandbox::{Blob, Executor, Loader, sealed::Sealed};
 use std::{

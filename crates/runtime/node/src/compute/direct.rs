@@ -1,10 +1,11 @@
 //! Runs single tasks for a service on the daemon's executor, where models are loaded already.
 //! Nothing of them reaches the journal.
 
-use super::{local::job_of_one_task, runner::task_of, runs};
+use super::runs;
 use pocketmesh_api::{Answer, Builtin, Code, Failure, Refusal, SubmitJob};
 use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::{on_disk, stopping};
+use pocketmesh_local::{job_of_one_task, task_of};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket};
 use pocketmesh_sharing::{Ran, Task, message::Execution};

@@ -3,12 +3,10 @@
 //! The table of a job's inputs knows only blobs (specs/protocol/jobs.md §8). The names of the files
 //! are in a blob of their own, which never leaves this device.
 
-use crate::{
-    compute::{input_paths::InputPaths, parts::InputReader},
-    shortage::outlast,
-};
+use crate::compute::parts::InputReader;
 use pocketmesh_api::{InputPart, Split};
 use pocketmesh_blobs::{Store, store::PutError};
+use pocketmesh_local::{input_paths::InputPaths, outlast};
 use pocketmesh_types::{
     Output, TaskIndex,
     parts::{Part, ROW_BYTES, Sources},

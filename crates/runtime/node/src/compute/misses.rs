@@ -1,17 +1,12 @@
 //! Fails the sandboxed tasks that have looked for something which their owner has, and did not send.
 //! specs/protocol/working-folder.md §3.
 //!
-//! [`rules`] decides, and [`folder`] reads the owner's disk for it. The daemon asks them as each result
-//! arrives. So does the command line, for `exec` and where the daemon cannot see the folder.
-//!
 //! No other device learns what the folder holds, and no file is sent for a miss.
 
-pub mod folder;
 pub(crate) mod judges;
-pub mod rules;
 
-use crate::shortage::outlast;
 use pocketmesh_blobs::Store;
+use pocketmesh_local::outlast;
 use pocketmesh_types::{Lookups, Output};
 use std::io;
 

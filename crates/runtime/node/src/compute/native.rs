@@ -1,10 +1,10 @@
 //! Joins the runner of native tasks with the store and the event loop. specs/protocol/native.md.
 
-use super::input_paths::Namer;
 use super::runner::{Fault, TaskRunner};
 use super::sent::FolderStreams;
 use crate::{
     blobs::{Exchange, trees},
+    compute::namer::Namer,
     shortage::Shortage,
 };
 use pocketmesh_blobs::{Durability, Store};

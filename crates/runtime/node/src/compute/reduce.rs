@@ -6,12 +6,13 @@ mod gather;
 use crate::{
     blobs::trees,
     compute::{pins, results::FilteredResults, runner::keep_files},
-    shortage::{Shortage, outlast},
+    shortage::Shortage,
 };
 use gather::Outputs;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::outlast;
 use pocketmesh_protocol::{Executed, FanIn, Gathered, Groups, Inputs};
 use pocketmesh_sandbox::{self as sandbox, OutputData};
 use pocketmesh_types::{BlobId, Bytes, JobId, Lookups, Outcome, Output, TaskInput, limits};

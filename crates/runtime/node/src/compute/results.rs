@@ -10,12 +10,13 @@ mod reader;
 pub mod retractions;
 mod salvage;
 
-use crate::{blobs::trees, shortage::outlast};
+use crate::blobs::trees;
 use inherited::{INHERITED, Inheritances};
 use loss::Losses;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_io::atomic_file::{self, Access};
+use pocketmesh_local::outlast;
 use pocketmesh_protocol::{FinalTask, compute::Record};
 use pocketmesh_store::batches::Batches;
 use pocketmesh_types::{BlobId, JobId, Outcome, RangeSet, TaskIndex};

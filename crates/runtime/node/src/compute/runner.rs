@@ -2,19 +2,20 @@
 
 use crate::{
     blobs::trees,
-    compute::{input_paths::Namer, reduce},
+    compute::{namer::Namer, reduce},
     shortage::Shortage,
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::task_of;
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
     self as sandbox, Executor, Failure, LoadError, OutputData, Priority, ProgramError, Stdin,
     Submission, Tap, Task, Ticket,
 };
 use pocketmesh_types::{
-    BlobId, Bytes, Output, TaskInput, Tree, limits, placeholder::Row, working_folder::ROW_BYTES_MAX,
+    BlobId, Bytes, Output, TaskInput, Tree, limits, working_folder::ROW_BYTES_MAX,
 };
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
@@ -313,35 +314,5 @@ fn keep(store: &Store, kept: &OutputData) -> Result<(), PutError> {
     match kept {
         OutputData::Inline(bytes) => store.put(bytes).map(drop),
         OutputData::Stored(_) => Ok(()),
-    }
-}
-
-/// Converts a run of the protocol into a task of the sandbox.
-pub fn task_of(mut run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
-    // No daemon submits a job whose rows do not fit. For any other, all peers must still agree.
-    let folder = run.folder.map(|plan| {
-        let row = match &stdin {
-            Stdin::Inline(bytes) if plan.has_row && stdin.len() <= ROW_BYTES_MAX => {
-                serde_json::from_slice(bytes).unwrap_or_default()
-            }
-            _ => Row::new(),
-        };
-        let filled = plan.fill(&row, &mut run.args, &mut run.env);
-        filled.unwrap_or_default()
-    });
-    Task {
-        program: run.program,
-        name: run.name,
-        args: run.args,
-        env: run.env,
-        stdin,
-        files,
-        input_name: run.input_name,
-        folder,
-        tap: None,
-        limits: run.limits,
-        epoch: run.epoch,
-        clock_offset: run.clock_offset,
-        seed: run.seed,
     }
 }

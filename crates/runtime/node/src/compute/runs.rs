@@ -2,7 +2,6 @@
 //! it is repeated. specs/protocol/journal.md §7.
 
 use super::{
-    last_words::LastWords,
     native::{NativeRuns, is_lent},
     provisional::{PieceSender, Transcripts},
     runner::{Fault, Finished, TaskRunner},
@@ -11,6 +10,7 @@ use crate::{blobs::trees, shortage::Shortage};
 use pocketmesh_blobs::{Store, store::Hold};
 use pocketmesh_home::Config;
 use pocketmesh_ledger::priority::Unpaid;
+use pocketmesh_local::last_words::LastWords;
 use pocketmesh_native::{Lane, loans::Loan};
 use pocketmesh_protocol::{
     Peer,

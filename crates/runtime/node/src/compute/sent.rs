@@ -1,13 +1,15 @@
 //! Joins the folders that native jobs send with the network and the store.
 //! specs/protocol/sent.md.
 
-use super::{input_paths::Namer, parts::InputReader};
-use crate::{blobs::Exchange, shortage::outlast};
+use super::parts::InputReader;
+use crate::{blobs::Exchange, compute::namer::Namer};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use pocketmesh_api::submit::INDEXED_TASKS_MAX;
 use pocketmesh_blobs::{Store, Uplink};
 use pocketmesh_host::admission::Admitted;
 use pocketmesh_io::spawn;
+use pocketmesh_local::outlast;
 use pocketmesh_native::sent::{self, Connection, Folders, Leases, PROTOCOL, Peers};
 use pocketmesh_protocol::{Peer, compute::job::view::JobView};
 use pocketmesh_types::{
@@ -26,9 +28,6 @@ use tokio::{runtime, sync::Semaphore};
 /// transfer takes four.
 const SERVED_MAX: usize = 128;
 const SERVED_TO_OTHERS_MAX: usize = 64;
-
-/// The daemon holds the paths of all tasks in memory while it lists their files.
-pub const INDEXED_TASKS_MAX: u32 = 100_000;
 
 /// Opens and serves the streams of sent folders.
 #[derive(Clone)]

@@ -24,9 +24,6 @@ pub use problem::Problem;
 use std::{io, iter, slice, thread};
 use table::Table;
 
-/// A file continues in another blob at the first boundary between parts after this many bytes, well
-/// below the largest blob allowed.
-pub const SEGMENT_BYTES: u64 = 512 << 20;
 /// The most notes of a job. Thousands of files may have the same flaw.
 const NOTES_MAX: usize = 3;
 /// The size of the pieces in which an input is written, and of parts that are worth a thread.

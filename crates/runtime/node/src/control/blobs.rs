@@ -1,7 +1,7 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
 use super::{ControlServer, damage, models, pieces};
-use crate::{compute::pins, driver::Driver, shortage::outlast};
+use crate::{compute::pins, driver::Driver};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
 use pocketmesh_api::held::{
@@ -20,6 +20,7 @@ use pocketmesh_host::{
     transfer,
 };
 use pocketmesh_io::{Spawned, spawn, spawn_blocking};
+use pocketmesh_local::outlast;
 use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};

@@ -8,8 +8,7 @@ mod added;
 
 use crate::{
     blobs::trees,
-    compute::{checks, misses, results::FilteredResults, sent},
-    shortage::outlast,
+    compute::{misses, results::FilteredResults, sent},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
@@ -20,6 +19,7 @@ use pocketmesh_api::{
 use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::{on_disk, put_failure};
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::{checks, outlast};
 use pocketmesh_native::{self as native, Changes};
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{self, File, Tree};

@@ -1,9 +1,10 @@
 //! Gives a job that uses the names of its inputs what its workers need for them.
 
 use super::{ControlServer, files::InputFiles, submit::PreparedJob};
-use crate::compute::{input_names::InputParts, input_paths};
+use crate::compute::input_names::InputParts;
 use pocketmesh_api::{Answer, Code, Failure, Input, InputFile, Refusal};
 use pocketmesh_host::answers::{on_disk, put_failure};
+use pocketmesh_local::input_paths;
 use pocketmesh_types::{
     job::check_names,
     placeholder::{fill_names, has_names},

@@ -2,9 +2,10 @@
 //! folder against which its lookups are judged.
 
 use super::ControlServer;
-use crate::{compute::misses::folder::has_inode, driver::Driver};
+use crate::driver::Driver;
 use pocketmesh_api::{Answer, Failure, Origin};
 use pocketmesh_host::answers::{on_disk, put_failure};
+use pocketmesh_local::misses::folder::has_inode;
 use pocketmesh_types::{JobId, Output};
 
 /// Stores the list. The caller has to pin it. No job waits for a sync: if a power cut takes the

@@ -4,7 +4,6 @@ use super::{ControlServer, handing_out, pieces};
 use crate::{
     compute::{
         input_names::InputParts,
-        input_paths::InputPaths,
         results::{chain, stdout_of},
     },
     driver::Driver,
@@ -12,6 +11,7 @@ use crate::{
 use pocketmesh_api::{Answer, Chunks, Code, Failure, ResultScope, result::OutputHead};
 use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::on_disk;
+use pocketmesh_local::input_paths::InputPaths;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::{JobId, JobSpec};
 use std::io::{self, BufRead, Cursor, Read};

@@ -2,16 +2,13 @@
 //! so that a program that cannot run is refused at once.
 
 use super::server::ControlServer;
-use crate::{
-    blobs::builtins,
-    compute::checks::program_refusal,
-    shortage::{Shortage, outlast},
-};
+use crate::{blobs::builtins, shortage::Shortage};
 use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{
     Answer, Builtin, CheckedPrograms, Code, Compiling, Failure, JobPrograms, Refusal,
 };
 use pocketmesh_host::answers::{on_disk, put_failure, stopping};
+use pocketmesh_local::{checks::program_refusal, outlast};
 use pocketmesh_sandbox::{self as sandbox, LoadError, ProgramError};
 use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;

@@ -2,14 +2,11 @@
 
 use super::submit::{self, PreparedJob};
 use super::{ControlServer, audience, budget};
-use crate::{
-    blobs::trees,
-    compute::{input_paths, parts::InputReader, runner::task_of},
-    views::promise,
-};
+use crate::{blobs::trees, compute::parts::InputReader, views::promise};
 use pocketmesh_api::{Answer, CheckedBy, FailedTask, Promise, Quote, SubmitJob, Trial};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
+use pocketmesh_local::{input_paths, task_of};
 use pocketmesh_protocol::{Inputs, Run, RunId};
 use pocketmesh_sandbox::{OutputData, Priority, Submission};
 use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};

@@ -195,8 +195,8 @@ impl Enforcer {
     /// Decides whether the runtimes may be downloaded, and whether now is the time to prepare them.
     fn rule_machine_code(&mut self, peer: &Peer, config: &Config, is_secluded: bool) {
         let verdict = self.device.verdict();
-        let exchange = (!verdict.is_offline).then_some(&self.exchange);
-        self.ahead.code().download_through(exchange);
+        let download = (!verdict.is_offline).then(|| self.exchange.download_from_neighbours());
+        self.ahead.code().download_with(download);
         let has_clients = peer
             .peers()
             .any(|it| !config.provide.private || peer.is_member(it));

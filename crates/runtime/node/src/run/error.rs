@@ -1,8 +1,9 @@
 //! Why a daemon did not start, or stopped by itself.
 
-use crate::{compute::sandbox, disk::recover::RecoverError, driver::LoopError};
+use crate::{disk::recover::RecoverError, driver::LoopError};
 use pocketmesh_api::BindError;
 use pocketmesh_home::{KeyError, PlaceError, mesh::MeshError};
+use pocketmesh_local::sandbox;
 use pocketmesh_network::StartError;
 use pocketmesh_store::{index, journal};
 use std::{io, path::PathBuf};

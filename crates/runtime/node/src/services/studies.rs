@@ -7,6 +7,7 @@ mod handlers;
 mod host;
 mod joined;
 mod own;
+pub mod sandbox;
 mod views;
 
 use futures::{FutureExt, future::BoxFuture};

@@ -9,15 +9,14 @@ use crate::{
         followed::Prefix,
         input_names::InputParts,
         job_notes::JobNotes,
-        last_words::take_reason,
         names::device_name,
         pins,
         results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
     },
-    shortage::outlast,
 };
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;
+use pocketmesh_local::{last_words::take_reason, outlast};
 use pocketmesh_protocol::{FinalTask, Peer, compute::jobs::reduction::Reduction};
 use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Lookups, Output, PeerId, TaskIndex, limits,

@@ -10,10 +10,8 @@ use pocketmesh_api::{
 use pocketmesh_api::{blob::PUT_BLOB, status::GET_STATUS, submit::SUBMIT_JOB};
 use pocketmesh_home::{Home, InitOptions};
 use pocketmesh_host::Service;
-use pocketmesh_node::{
-    Custody, Options, Ready, Relay, RunError, WrapExecutor, lock_folder, run,
-    sabotage::{Sabotage, Saboteur},
-};
+use pocketmesh_node::{Custody, Options, Ready, Relay, RunError, WrapExecutor, lock_folder, run};
+use pocketmesh_sandbox::sabotage::{Sabotage, Saboteur};
 use pocketmesh_types::{BlobId, PeerId, Policy};
 use std::{ops::Range, path::PathBuf, time::Duration};
 use tempfile::TempDir;

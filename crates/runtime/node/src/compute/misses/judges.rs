@@ -1,18 +1,20 @@
 //! Judges the results of our own jobs on their way to the protocol, on other threads.
 
-use super::{
-    folder::{OwnerFolder, has_inode},
-    read_lookups,
-    rules::{self, Written},
-};
+use super::read_lookups;
 use crate::{
     blobs::{FetchEnded, trees},
     compute::{job_notes::NotesTable, reduce::without_lookups, runner::Finished, sent},
-    shortage::outlast,
 };
 use parking_lot::Mutex;
 use pocketmesh_api::Origin;
 use pocketmesh_blobs::Store;
+use pocketmesh_local::{
+    misses::{
+        folder::{OwnerFolder, has_inode},
+        rules::{self, Written},
+    },
+    outlast,
+};
 use pocketmesh_protocol::{
     Item,
     compute::{Input, jobs::Jobs},

@@ -2,12 +2,8 @@
 //! changed.
 
 use super::*;
-use crate::compute::local::{LocalTask, run};
-use crate::compute::{
-    local::{self, Blobs},
-    runner::task_of,
-};
 use pocketmesh_home::{SandboxBackend, SandboxExecutor};
+use pocketmesh_local::{self as local, Blobs, LocalTask, run, task_of};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{
     Exit, Fuel, LeaseId, Output, Policy, Price, ProfileId, UnixTime, job::TaskLimits,

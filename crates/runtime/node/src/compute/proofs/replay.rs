@@ -1,12 +1,8 @@
 //! Runs a task of a stranger's job. Everything that it reads is found by its hash, so it does not
 //! matter who has supplied the bytes.
 
-use crate::compute::{
-    input_paths,
-    local::{self, Blobs, LocalError, LocalRun, Options},
-    runner::task_of,
-};
 use pocketmesh_home::{Home, Sandbox};
+use pocketmesh_local::{self as local, Blobs, LocalError, LocalRun, Options, input_paths, task_of};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_types::{BlobId, JobId, JobSpec, TaskIndex, TaskInput, Tree};
 use pocketmesh_wire::envelope;

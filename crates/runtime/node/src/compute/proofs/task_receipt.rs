@@ -4,9 +4,9 @@ use super::{
     PROOF_BYTES_MAX, READ_BYTES_MAX,
     replay::{self, ReplayError},
 };
-use crate::compute::local::{LocalRun, RepeatedTask};
 use pocketmesh_api::Builtin;
 use pocketmesh_home::Sandbox;
+use pocketmesh_local::{LocalRun, RepeatedTask};
 use pocketmesh_sharing::{
     Receipt,
     message::{Claim, Execution},

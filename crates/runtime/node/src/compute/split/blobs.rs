@@ -1,6 +1,7 @@
 //! The blobs of one file: read as one stream, and replaced if tasks are to read other bytes.
 
-use super::{PIECE_BYTES, SEGMENT_BYTES, SplitError};
+use super::{PIECE_BYTES, SplitError};
+use pocketmesh_api::submit::SEGMENT_BYTES;
 use pocketmesh_blobs::{Durability, Store, store::Writer};
 use pocketmesh_types::{Hash, Output, limits};
 use std::{

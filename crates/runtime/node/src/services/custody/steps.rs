@@ -10,7 +10,6 @@ use super::{
     custodian::{Custodian, load},
     entries,
 };
-use crate::compute::sandbox::this_binary;
 use pocketmesh_api::{
     Answer, Code, Failure, InputFile, Refusal,
     custody::{End, Privacy, STEPS_MAX, Steps, SubmitSteps},
@@ -21,6 +20,7 @@ use pocketmesh_io::{
     atomic_file::{self, Access, PendingFile},
     now, spawn, spawn_blocking,
 };
+use pocketmesh_local::sandbox::this_binary;
 use pocketmesh_types::{JobId, Output, PeerId, tree};
 use serde::{Deserialize, Serialize};
 use std::{

@@ -111,7 +111,7 @@ impl pocketmesh_study::Host for Host {
     fn sandbox(&self) -> Arc<dyn Sandbox> {
         Arc::new(
             self.context
-                .with_home(crate::compute::local::PrivateSandbox::of),
+                .with_home(crate::services::studies::sandbox::PrivateSandbox::of),
         )
     }
 

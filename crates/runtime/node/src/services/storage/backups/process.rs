@@ -4,10 +4,10 @@
 //! memory for a large tree nor a hanging mount stays with the daemon. It reads its settings from the
 //! schedule's file.
 
-use crate::compute::sandbox::this_binary;
 use futures::future::OptionFuture;
 use pocketmesh_api::Finding;
 use pocketmesh_backup::{Ending, Schedule};
+use pocketmesh_local::sandbox::this_binary;
 use std::{
     io,
     path::Path,

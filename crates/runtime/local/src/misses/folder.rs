@@ -156,7 +156,7 @@ fn names_in(text: &str) -> bool {
 }
 
 /// Whether this process can list the folder at `path`, and that has this inode number.
-pub(crate) fn has_inode(path: &str, inode: u64) -> bool {
+pub fn has_inode(path: &str, inode: u64) -> bool {
     fs::metadata(path).is_ok_and(|about| about.ino() == inode)
         && outlast(|| fs::read_dir(path)).is_ok()
 }

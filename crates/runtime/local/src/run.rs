@@ -1,47 +1,36 @@
-//! Runs one task on this machine, without a daemon or a data folder. Authors use it to try a
-//! program before they submit a job.
-//!
-//! The task runs under the profile of the mesh, within the limits of a job, on the executor that a
-//! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
-//! and on any machine. specs/protocol/local.md.
+//! Prepares a single task, runs it on an executor of its own, and waits for it.
 
-mod compile;
-mod private;
-
-pub use compile::compile_builtin;
-pub use private::PrivateSandbox;
-
-use crate::compute::{
+use crate::{
+    blobs::Blobs,
     checks::memory_left,
+    compile::compile,
+    error::LocalError,
+    input_paths,
     last_words::LastWords,
-    runner::task_of,
+    options::{Options, Step, plan},
     sandbox::{self, ExecutorOptions, StartError},
 };
-use bytes::Bytes;
-use compile::compile;
 use pocketmesh_api::{Builtin, Refusal};
 use pocketmesh_home::Sandbox;
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{
-    Blob, Failure, Priority, Stdin, Submission, Task, profile_id, sealed::Sealed,
+    Failure, Priority, Stdin, Submission, Task, profile_id,
+    sealed::{Seal, Sealed},
 };
 use pocketmesh_types::{
-    BlobId, Fuel, Hash, JobId, JobSpec, Lookups, Outcome, Output, PerGib, Policy, Price, ProfileId,
+    Fuel, Hash, JobId, JobSpec, Lookups, Outcome, Output, PerGib, Policy, Price, ProfileId,
     TaskIndex, TaskInput, UnixTime, WorkingFolder,
     job::TaskLimits,
     limits,
+    placeholder::Row,
     tree::{File, Tree},
+    working_folder::ROW_BYTES_MAX,
 };
 use std::{
-    collections::BTreeMap,
     io,
-    num::NonZeroUsize,
-    path::PathBuf,
     sync::{Arc, mpsc},
     time::{Duration, Instant},
 };
-
-pub use pocketmesh_sandbox::sealed::Seal;
 
 /// The time of the task's job: 2026-01-01, 00:00 UTC.
 pub const EPOCH: UnixTime = UnixTime(1_767_225_600_000);
@@ -144,64 +133,6 @@ pub struct LocalRun {
     pub processor_time: Duration,
 }
 
-/// What is being done for a task.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    Check,
-    /// Left out if the program is compiled already, and otherwise repeated as it advances.
-    Compile {
-        percent: u8,
-    },
-    Run,
-}
-
-/// How a task runs.
-#[derive(Clone)]
-pub struct Options<'a> {
-    pub sandbox: Sandbox,
-    /// The folder for compiled programs, if they are to be kept.
-    pub cache_dir: Option<PathBuf>,
-    /// The threads that kernels may use.
-    pub cores: NonZeroUsize,
-    /// Called at the beginning of each step.
-    pub on_step: &'a dyn Fn(Step),
-}
-
-impl From<Sandbox> for Options<'_> {
-    fn from(sandbox: Sandbox) -> Self {
-        Self {
-            sandbox,
-            cache_dir: None,
-            cores: NonZeroUsize::MIN,
-            on_step: &|_| (),
-        }
-    }
-}
-
-/// Why there is no outcome.
-#[derive(Debug, thiserror::Error)]
-pub enum LocalError {
-    /// A daemon would refuse this as a job, too.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    #[error(transparent)]
-    Sandbox(#[from] StartError),
-    /// The task ended without an outcome, so no peer could claim one.
-    #[error("no outcome: {0}")]
-    NoOutcome(#[from] Failure),
-    /// The same after its program has begun.
-    #[error("no outcome: {failure}")]
-    Unfinished {
-        failure: Failure,
-        /// The end of what it had written there.
-        stderr: Vec<u8>,
-    },
-    #[error("the task needs another execution profile than this version's, {0}")]
-    OtherProfile(ProfileId),
-    #[error("the sandbox stopped")]
-    Gone,
-}
-
 /// Runs a task, and waits for it.
 pub fn run<'a>(local: LocalTask, options: impl Into<Options<'a>>) -> Result<LocalRun, LocalError> {
     let (task, blobs) = prepare(local)?;
@@ -222,7 +153,7 @@ pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, 
     spec.check().map_err(Refusal::Bounds)?;
     let input = TaskInput::None;
     let run = Run::of_task(RunId(0), &spec, &repeated.job, repeated.task, input);
-    let run = super::input_paths::complete(run, &tree, |list| blobs.find(list.id))
+    let run = input_paths::complete(run, &tree, |list| blobs.find(list.id))
         .ok_or_else(|| Failure::Host("the paths of its inputs cannot be read".into()))?;
     let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
     let ran = execute(task, blobs, options, spec.profile)?;
@@ -234,7 +165,7 @@ pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, 
 
 /// Runs a task that may come from a job, and waits for it. Fails if this version lacks the
 /// `profile`.
-pub(crate) fn execute(
+pub fn execute(
     task: Task,
     blobs: Blobs,
     options: Options<'_>,
@@ -310,8 +241,38 @@ pub(crate) fn execute(
     })
 }
 
+/// Converts a run of the protocol into a task of the sandbox.
+pub fn task_of(mut run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
+    // No daemon submits a job whose rows do not fit. For any other, all peers must still agree.
+    let folder = run.folder.map(|plan| {
+        let row = match &stdin {
+            Stdin::Inline(bytes) if plan.has_row && stdin.len() <= ROW_BYTES_MAX => {
+                serde_json::from_slice(bytes).unwrap_or_default()
+            }
+            _ => Row::new(),
+        };
+        let filled = plan.fill(&row, &mut run.args, &mut run.env);
+        filled.unwrap_or_default()
+    });
+    Task {
+        program: run.program,
+        name: run.name,
+        args: run.args,
+        env: run.env,
+        stdin,
+        files,
+        input_name: run.input_name,
+        folder,
+        tap: None,
+        limits: run.limits,
+        epoch: run.epoch,
+        clock_offset: run.clock_offset,
+        seed: run.seed,
+    }
+}
+
 /// The same program with hardly any fuel and without input.
-fn warm_up(task: &Task) -> Task {
+pub fn warm_up(task: &Task) -> Task {
     Task {
         program: task.program,
         name: task.name.clone(),
@@ -339,20 +300,6 @@ pub fn seal(settings: Sandbox) -> Result<Seal, StartError> {
     Ok(Sealed::start(config, loader, None)?.seal()?)
 }
 
-/// Options for one task at a time, without a cache.
-fn plan(settings: Sandbox, memory: u64) -> ExecutorOptions {
-    let executors = NonZeroUsize::MIN;
-    ExecutorOptions {
-        settings,
-        executors,
-        queue: executors.get() + 1,
-        cache_dir: None,
-        memory,
-        provided_memory: None,
-        machine_code: None,
-    }
-}
-
 /// Calls `start` with a callback, and waits for the callback's value.
 fn wait<T: Send + 'static>(
     start: impl FnOnce(Box<dyn FnOnce(T) + Send>) -> Result<(), LocalError>,
@@ -361,32 +308,6 @@ fn wait<T: Send + 'static>(
     // The channel has room for the one value, and the receiver waits for it below.
     start(Box::new(move |value| drop(sender.send(value))))?;
     receiver.recv().map_err(|_| LocalError::Gone)
-}
-
-/// The task's program and files, by their hashes.
-#[derive(Default)]
-pub(crate) struct Blobs(BTreeMap<BlobId, Bytes>);
-
-impl Blobs {
-    /// Adds a blob, and returns its hash and length.
-    pub(crate) fn keep(&mut self, bytes: Vec<u8>) -> Output {
-        let content = Output::of(&bytes);
-        self.0.insert(content.id, bytes.into());
-        content
-    }
-
-    /// The blob with this hash.
-    pub(crate) fn find(&self, id: BlobId) -> Option<&[u8]> {
-        self.0.get(&id).map(|bytes| &bytes[..])
-    }
-
-    fn open(&self, id: BlobId) -> io::Result<Blob> {
-        self.0
-            .get(&id)
-            .map(|bytes| Blob::new(bytes.len() as u64, io::Cursor::new(bytes.clone())))
-            .or_else(|| Builtin::with_id(id).map(|builtin| builtin.to_vec().into()))
-            .ok_or_else(|| io::ErrorKind::NotFound.into())
-    }
 }
 
 fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
@@ -398,7 +319,7 @@ fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
 }
 
 /// A job that is never offered, so it has no price, no time and no nonce.
-pub(super) fn job_of_one_task(program: Output, files: &Tree, limits: TaskLimits) -> JobSpec {
+pub fn job_of_one_task(program: Output, files: &Tree, limits: TaskLimits) -> JobSpec {
     JobSpec {
         program: program.id,
         program_len: program.len,
@@ -427,7 +348,7 @@ pub(super) fn job_of_one_task(program: Output, files: &Tree, limits: TaskLimits)
 }
 
 /// Checks the task as a job of one task would be, and returns it with its blobs.
-fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
+pub fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
     let mut blobs = Blobs::default();
     let tree = tree_of(local.files, &mut blobs)?;
     let program = match local.program {
@@ -539,7 +460,7 @@ mod tests {
             profile: run(local.clone(), in_process(SandboxBackend::Compiled))
                 .expect("an outcome")
                 .profile,
-            ..crate::compute::pins::tests::job(0)
+            ..job_of_one_task(Output::default(), &Tree::default(), TaskLimits::default())
         };
         let repeated = RepeatedTask {
             job: JobId::default(),

@@ -1,8 +1,9 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
-use super::machine_code::MachineCode;
+use crate::machine_code::MachineCode;
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_home::{Sandbox, SandboxBackend, SandboxExecutor};
+use pocketmesh_sandbox::platform::{Platform, has_address_space_for};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::self_test::{self, SelfTested};
 use pocketmesh_sandbox::{
@@ -14,9 +15,6 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
-
-pub use pocketmesh_sandbox::Target;
-pub use pocketmesh_sandbox::platform::{Platform, has_address_space_for, survive_forbidden_calls};
 
 /// The hidden command that turns a process of this binary into an executor.
 pub const EXECUTOR_COMMAND: &str = "executor";

@@ -108,7 +108,7 @@ pub(crate) fn decompress(file: File) -> Option<Box<dyn Read>> {
 
 /// The compressed files on this device: from its package, or of code that it has compiled.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct CodeFiles {
+pub struct CodeFiles {
     package: Arc<[PathBuf]>,
     cache: Option<Arc<Path>>,
     /// Files with wrong bytes. Otherwise each request of a peer would have them read again.
@@ -161,7 +161,7 @@ impl CodeFiles {
 
     /// A peer asks for a blob. If that is one of the files, it enters the store now, and so takes
     /// no room there on a device that nobody asks.
-    pub(super) async fn supply(&self, blob: BlobId, store: &Store) {
+    pub async fn supply(&self, blob: BlobId, store: &Store) {
         static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
         let Some(listing) = LISTED.iter().find(|it| it.compressed.id == blob) else {
             return;

@@ -1,8 +1,10 @@
 //! Has a program compiled for this machine, and says how far that is.
 
-use super::{Blobs, LocalError, Options, Step, plan};
-use crate::compute::{
+use crate::{
+    blobs::Blobs,
     checks::program_refusal,
+    error::LocalError,
+    options::{Options, Step, plan},
     sandbox::{self, ExecutorOptions},
 };
 use pocketmesh_api::{Builtin, Limits};
@@ -34,7 +36,7 @@ pub fn compile_builtin(builtin: Builtin, options: Options<'_>) -> Result<bool, L
 }
 
 /// Returns when tasks with these limits can run the program.
-pub(super) fn compile(
+pub fn compile(
     executor: &dyn Executor,
     program: BlobId,
     limits: &TaskLimits,

@@ -1,10 +1,13 @@
 //! Runners for private data. Each has an executor of its own, which has no store and ends with it.
 //! specs/protocol/studies.md §4.
 
-use super::{LocalError, LocalFile, LocalTask, Module, compile::compile, plan, prepare, warm_up};
-use crate::compute::sandbox::{self, ExecutorOptions};
 use pocketmesh_api::{Builtin, builtin::Runtime, model::MODEL_PATH};
 use pocketmesh_home::{self as home, Home};
+use pocketmesh_local::{
+    LocalError, LocalFile, LocalTask, Module, compile, plan, prepare,
+    sandbox::{self, ExecutorOptions},
+    warm_up,
+};
 use pocketmesh_sandbox::{Executor, Priority, Submission, Task};
 use pocketmesh_study::{
     program::{Fault, Files, Runner, Sandbox, SandboxError},

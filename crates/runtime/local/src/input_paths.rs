@@ -3,9 +3,6 @@
 //! They are in one of the job's files under `/in`. So the job's id covers them, and workers, proofs
 //! and receipts get them like any other file.
 
-use crate::blobs::trees;
-use parking_lot::Mutex;
-use pocketmesh_blobs::Store;
 use pocketmesh_protocol::Run;
 use pocketmesh_types::{
     Output, TaskIndex, Tree, limits,
@@ -13,7 +10,7 @@ use pocketmesh_types::{
     working_folder,
 };
 use serde::{Deserialize, Serialize};
-use std::{io, ops::Range};
+use std::ops::Range;
 
 /// The name of the list under `/in`.
 pub const FILE: &str = working_folder::INPUT_PATHS;
@@ -24,13 +21,13 @@ pub struct InputPaths(Vec<(TaskIndex, String)>);
 
 impl InputPaths {
     /// Finds the list among the files of a job, which may be a stranger's.
-    fn locate(files: &Tree) -> Option<Output> {
+    pub fn locate(files: &Tree) -> Option<Output> {
         let file = files.files().iter().find(|file| file.path == FILE)?;
         Some(file.content).filter(|list| list.len <= limits::INPUT_PATHS_BYTES_MAX)
     }
 
     /// `None` unless the list is in order, so that every peer finds the same path for a task.
-    fn parse(bytes: &[u8]) -> Option<Self> {
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
         let paths: Self = serde_json::from_slice(bytes).ok()?;
         (paths.0.is_sorted_by_key(|(end, _)| end) && paths.are_short()).then_some(paths)
     }
@@ -65,12 +62,12 @@ impl InputPaths {
     }
 
     /// Replaces the names in the arguments of a task.
-    fn fill(&self, args: &[String], task: TaskIndex) -> Option<Vec<String>> {
+    pub fn fill(&self, args: &[String], task: TaskIndex) -> Option<Vec<String>> {
         filled(args, self.of(task)?.0)
     }
 
     /// The same for all of a run, also for the paths that it returns.
-    fn complete(&self, run: &mut Run, task: TaskIndex) -> Option<()> {
+    pub fn complete(&self, run: &mut Run, task: TaskIndex) -> Option<()> {
         run.args = self.fill(&run.args, task)?;
         if let Some(plan) = &mut run.folder {
             plan.cells = with_names(std::mem::take(&mut plan.cells), self.of(task)?.0);
@@ -82,59 +79,6 @@ impl InputPaths {
         self.0
             .iter()
             .all(|(_, path)| path.len() <= limits::PATH_BYTES_MAX)
-    }
-}
-
-/// Completes the arguments of many runs. It keeps the paths for the last list of files, which all
-/// tasks of a job share.
-#[derive(Default)]
-pub struct Namer(Mutex<Option<(Output, InputPaths)>>);
-
-impl Namer {
-    /// Fails unless the job's `files` have a valid list. Blocks on the disk for a new job.
-    pub fn fill(
-        &self,
-        store: &Store,
-        args: &[String],
-        files: Output,
-        task: TaskIndex,
-    ) -> io::Result<Vec<String>> {
-        self.with_paths(store, files, |paths| paths.fill(args, task))
-    }
-
-    /// The same for all of a sandboxed run, if its job has names.
-    pub fn complete(&self, store: &Store, run: &mut Run) -> io::Result<()> {
-        match run.named_input {
-            Some(task) => self.with_paths(store, run.files, |paths| paths.complete(run, task)),
-            None => Ok(()),
-        }
-    }
-
-    /// The path of a task's input.
-    pub fn path(&self, store: &Store, files: Output, task: TaskIndex) -> io::Result<String> {
-        self.with_paths(store, files, |paths| Some(paths.of(task)?.0.into()))
-    }
-
-    fn with_paths<T>(
-        &self,
-        store: &Store,
-        files: Output,
-        read: impl FnOnce(&InputPaths) -> Option<T>,
-    ) -> io::Result<T> {
-        let invalid = || {
-            let why = "the paths of its inputs cannot be read";
-            io::Error::new(io::ErrorKind::InvalidData, why)
-        };
-        let mut last = self.0.lock();
-        let (_, paths) = match &mut *last {
-            Some(known) if known.0 == files => known,
-            other => {
-                let list = InputPaths::locate(&trees::read(store, files)?).ok_or_else(invalid)?;
-                let paths = InputPaths::parse(&store.get(list.id, list.len)?);
-                other.insert((files, paths.ok_or_else(invalid)?))
-            }
-        };
-        read(paths).ok_or_else(invalid)
     }
 }
 

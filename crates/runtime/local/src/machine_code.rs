@@ -1,10 +1,8 @@
 //! Gives the executor the machine code of the Python runtimes, from a file or from peers.
 //! specs/protocol/machine-code.md.
 
-use crate::blobs::{
-    Exchange,
-    machine_code::{CodeFiles, Listing, decompress},
-};
+use crate::code_files::{CodeFiles, Listing, decompress};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use pocketmesh_blobs::Progress;
 use pocketmesh_io::spawn;
@@ -31,29 +29,33 @@ const COMPILED_BYTES_PER_SECOND: u64 = 250_000;
 /// More cores than these hardly shorten compiling. *Guess*.
 const COMPILING_CORES_MAX: usize = 4;
 
+/// Fetches a blob from peers, and opens it.
+pub type Download =
+    Arc<dyn Fn(Output, Arc<Progress>) -> BoxFuture<'static, Option<File>> + Send + Sync>;
+
 /// The [`CodeSource`] of a daemon or of a single command.
 pub struct MachineCode {
-    pub(crate) files: CodeFiles,
+    pub files: CodeFiles,
     /// Set while a daemon may download.
-    peers: Mutex<Option<(Exchange, Handle)>>,
+    peers: Mutex<Option<(Download, Handle)>>,
 }
 
 impl MachineCode {
     /// `cache` is the folder of compiled programs. At first, nothing is downloaded.
-    pub(crate) fn new(cache: Option<&Path>) -> Arc<Self> {
+    pub fn new(cache: Option<&Path>) -> Arc<Self> {
         Arc::new(Self {
             files: CodeFiles::new(cache),
             peers: Mutex::default(),
         })
     }
 
-    /// Allows downloads through an exchange. `None` also ends the current one.
-    pub(crate) fn download_through(&self, exchange: Option<&Exchange>) {
-        *self.peers.lock() = exchange.map(|exchange| (exchange.clone(), Handle::current()));
+    /// Allows downloads. `None` also ends the current one.
+    pub fn download_with(&self, download: Option<Download>) {
+        *self.peers.lock() = download.map(|download| (download, Handle::current()));
     }
 
     /// The file with the code of a program, if this device has it. Blocks.
-    pub(crate) fn file_of(&self, program: BlobId) -> Option<File> {
+    pub fn file_of(&self, program: BlobId) -> Option<File> {
         self.files.open(listing_of(program)?)
     }
 }
@@ -75,9 +77,9 @@ impl CodeSource for MachineCode {
     ) -> Option<Box<dyn Read>> {
         let listing = listing_of(program)?;
         let blob = listing.compressed;
-        let (exchange, runtime) = self.peers.lock().clone()?;
+        let (download, runtime) = self.peers.lock().clone()?;
         let progress = Arc::new(Progress::default());
-        let fetch = exchange.fetch_from_neighbours(blob, Arc::clone(&progress));
+        let fetch = download(blob, Arc::clone(&progress));
         let (done, fetched) = mpsc::sync_channel(1);
         let _entered = runtime.enter();
         let task = spawn(async move { drop(done.send(fetch.await)) });

@@ -20,7 +20,6 @@ mod native;
 mod provide;
 mod services;
 pub mod storage;
-pub mod study;
 mod support;
 mod testnet;
 pub mod usage;
@@ -300,12 +299,6 @@ pub enum Command {
     Keep(storage::Keep),
     #[command(flatten)]
     OfService(services::OfService),
-    /// Compute statistics or train a model on data that never leaves its owners' devices
-    #[command(subcommand)]
-    Study(study::Study),
-    /// Register data for studies, with a privacy budget
-    #[command(subcommand)]
-    Data(study::Data),
     /// Show what this device gave and earned by day, and what its credit buys
     Earnings,
     /// Store and fetch blobs: data named by its hash

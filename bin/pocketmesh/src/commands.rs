@@ -16,7 +16,6 @@ mod chat;
 mod config;
 mod custody;
 mod daemon;
-mod data;
 mod demo;
 mod doctor;
 mod earnings;
@@ -43,7 +42,6 @@ mod restore;
 mod service;
 mod status;
 mod storage;
-mod study;
 mod support;
 mod test_tokens;
 mod testnet;
@@ -131,8 +129,6 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Storage(command) => storage::dispatch(&context, command).await,
         Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::OfService(command) => command.run(&context).await,
-        Command::Study(command) => study::dispatch(&context, command).await,
-        Command::Data(command) => data::dispatch(&context, command).await,
         Command::Earnings => earnings::show(&context).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,

@@ -41,7 +41,7 @@ pub const ALL: &[Listed] = &[
     always::<pocketmesh_node::Storage>(),
     optional!("sites": pocketmesh_sites_service, ["sites"], ["edge", "site"], ["site", "edge"]),
     optional!("exit": pocketmesh_exit_service, ["exit"], ["exit"], ["proxy", "exit"]),
-    always::<pocketmesh_node::Studies>(),
+    optional!("study": pocketmesh_study_service, ["studies"], [], ["study", "data"]),
     always::<Relay>(),
     always::<Custody>(),
     always::<pocketmesh_node::chain::Chain>(),

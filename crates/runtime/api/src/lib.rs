@@ -49,7 +49,6 @@ pub mod socket;
 pub mod status;
 pub mod storage;
 pub mod story;
-pub mod study;
 pub mod submit;
 pub mod support;
 pub mod task;

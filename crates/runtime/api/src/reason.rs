@@ -16,7 +16,6 @@ pub mod offer;
 pub mod relay;
 pub mod sharing;
 pub mod storage;
-pub mod studies;
 pub mod trust;
 
 use crate::Finding;

@@ -6,6 +6,7 @@
 
 pub mod address;
 mod binding;
+mod blob_reader;
 mod config;
 mod create;
 mod device_name;
@@ -28,6 +29,7 @@ pub mod space;
 mod support;
 
 pub use binding::{is_foreign_journal, journal_context};
+pub use blob_reader::BlobReader;
 pub use config::{
     CARDS, Config, ConfigError, DEFAULT_NETWORK, MEMORY, Provide, Sandbox, SandboxBackend,
     SandboxExecutor, Storage,
@@ -49,6 +51,7 @@ pub use socket::PlaceError;
 pub use support::Supported;
 
 use folder::{CONFIG, FIRST_NETWORK, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
+use pocketmesh_blobs::store::Inspection;
 use pocketmesh_io::atomic_file;
 use pocketmesh_protocol::admission::Admission;
 use pocketmesh_store::FolderLock;
@@ -323,6 +326,11 @@ impl Home {
     /// Programs, inputs and outputs.
     pub fn blobs(&self) -> PathBuf {
         layout::BLOBS.path(&self.dir)
+    }
+
+    /// The same, only for reading.
+    pub fn blob_reader(&self) -> BlobReader {
+        BlobReader(Inspection::of(&self.blobs()))
     }
 
     /// Compiled programs.

@@ -2,7 +2,7 @@
 
 use crate::{admission::Gate, directory::Directory, event_loop::EventLoop};
 use parking_lot::Mutex;
-use pocketmesh_home::{Config, Home, layout::Entry};
+use pocketmesh_home::{BlobReader, Config, Home, layout::Entry};
 use pocketmesh_io::Words;
 use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;
@@ -96,8 +96,13 @@ impl Context {
         pocketmesh_home::services::saved_words(self.home.lock().dir())
     }
 
-    /// Reads from the data folder's description, such as where compiled programs are.
-    pub fn with_home<T>(&self, read: impl FnOnce(&Home) -> T) -> T {
-        read(&self.home.lock())
+    /// The folder of compiled programs, for an executor of the service's own.
+    pub fn compiled_programs(&self) -> PathBuf {
+        self.home.lock().cache().into()
+    }
+
+    /// Reads the blobs of this device. Nothing can be stored through it.
+    pub fn blob_reader(&self) -> BlobReader {
+        self.home.lock().blob_reader()
     }
 }

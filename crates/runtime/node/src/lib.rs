@@ -55,7 +55,6 @@ pub use driver::LoopError;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
 pub use pocketmesh_storage::saved_words;
-pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::sharing::shares::ModelShares;
 pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
@@ -67,6 +66,5 @@ pub use services::{
         Storage,
         settings::{Keep, keeping_restriction},
     },
-    studies::{Studies, sandbox::PrivateSandbox},
 };
 pub use views::{reasons, support, wallet};

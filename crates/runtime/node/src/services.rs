@@ -8,7 +8,6 @@ mod inbox;
 pub mod relay;
 pub mod sharing;
 pub mod storage;
-pub mod studies;
 
 use crate::{
     blobs::{self, Exchange},

@@ -3,7 +3,6 @@
 use crate::commands::{keep, storage};
 use pocketmesh_api::{
     Status, backup::LIST_BACKUPS, keeping::GET_KEEPING, reason, sharing::LIST_SHARES,
-    study::GET_STUDIES,
 };
 use pocketmesh_cli::{
     context::Context,
@@ -12,14 +11,12 @@ use pocketmesh_cli::{
 
 /// One line for each side of a service that is in use. Each begins with a newline.
 pub async fn lines(context: &Context) -> String {
-    let mut lines = vec![files(context).await, keeping(context).await];
-    lines.push(studies(context).await);
-    lines.push(models(context).await);
+    let lines = [files(context).await, keeping(context).await];
     let mut lines: String = lines.into_iter().flatten().collect();
     for service in &context.services {
         lines += &service.status_lines(context).await;
     }
-    lines
+    lines + &models(context).await.unwrap_or_default()
 }
 
 // Each of these is `None` for a failure too, which `problems` names.
@@ -42,18 +39,6 @@ async fn keeping(context: &Context) -> Option<String> {
     let keeping = context.client().call(GET_KEEPING, ()).await.ok()?;
     (keeping.space > 0 || keeping.used > 0)
         .then(|| format!("\nkeeping    {}", keep::line(&keeping)))
-}
-
-async fn studies(context: &Context) -> Option<String> {
-    let studies = context.client().call(GET_STUDIES, ()).await.ok()?;
-    let own = studies.own.len();
-    let joined = studies.joined.len();
-    let mut data = count(studies.data.len() as u64, "data set");
-    if studies.data.iter().any(|data| data.spending_unknown) {
-        data += "; some spending is unknown: see `pocketmesh data log`";
-    }
-    (own + joined + studies.data.len() > 0)
-        .then(|| format!("\nstudies    {own} of your own, {joined} joined, {data}"))
 }
 
 async fn models(context: &Context) -> Option<String> {

@@ -1,6 +1,6 @@
 //! Shows what a study has found, and writes its files.
 
-use crate::device::private_data::epsilon;
+use crate::commands::steps::epsilon;
 use pocketmesh_cli::{
     context::Context,
     format::{quantity, spending::if_priced, table::Table, terminal::one_line},
@@ -8,7 +8,7 @@ use pocketmesh_cli::{
     output,
     system::fresh_folder::FreshFolder,
 };
-use pocketmesh_node::study::{
+use pocketmesh_study::{
     learner::Learner,
     report::{UNBOUNDED, require_current},
     results,

@@ -1,11 +1,11 @@
 //! Studies and privacy budgets, as the API shows them.
 
-use super::{entries, joined::Participation};
-use pocketmesh_api::{
-    reason,
-    study::{DataSet, DataUse, JoinedStudy, OwnStudy, Studies, StudyState},
-    transfer::Transfer,
+use super::{joined::Participation, state};
+use crate::{
+    api::{DataSet, DataUse, JoinedStudy, OwnStudy, Studies, StudyState},
+    entries, reasons,
 };
+use pocketmesh_api::transfer::Transfer;
 use pocketmesh_host::{Health, View, transfer};
 use pocketmesh_io::consent;
 use pocketmesh_network::Handle;
@@ -55,22 +55,19 @@ pub fn all(view: View<'_>, facts: &Facts) -> Studies {
 }
 
 /// What keeps a study from going on. It reads the register and the consents from disk.
-pub fn health(state: &super::State) -> Health {
+pub fn health(state: &state::State) -> Health {
     let mut health = Health::default();
     if let Err(error) = state.folder.register() {
         health
             .failures
-            .push(reason::studies::REGISTER_DAMAGED.advising(&error.to_string()));
+            .push(reasons::REGISTER_DAMAGED.advising(&error.to_string()));
     }
     let consents = consent::list(&state.host.context.path(entries::CONSENTS));
     if consents.iter().any(|path| check::consent(path).is_err()) {
-        health
-            .warnings
-            .push(reason::studies::CONSENT_VOID.finding());
+        health.warnings.push(reasons::CONSENT_VOID.finding());
     }
     let mut warn = |name: &str, trouble: Option<String>| {
-        let finding =
-            trouble.map(|why| reason::studies::STUDY_TROUBLE.saying(format!("{name}: {why}")));
+        let finding = trouble.map(|why| reasons::STUDY_TROUBLE.saying(format!("{name}: {why}")));
         health.warnings.extend(finding);
     };
     for study in state.own.all().iter().filter(|study| !study.is_over()) {

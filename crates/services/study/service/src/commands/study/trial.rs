@@ -1,21 +1,18 @@
 //! `study try`: the work of all holders and of the researcher, in this process.
 
 use super::{file, holder::misfits, result};
-use crate::{cli::study::TryStudy, device::private_data::work};
+use crate::{args::TryStudy, commands::steps::work, sandbox::PrivateSandbox};
 use pocketmesh_cli::{
     context::Context,
     format::{quantity, terminal::one_line},
     outcome::{Error, Outcome},
 };
-use pocketmesh_node::{
-    PrivateSandbox,
-    study::{
-        answer,
-        file::Draft,
-        table::{Mapping, Table},
-        terms::{Terms, Work},
-        trial::{Trial, spread},
-    },
+use pocketmesh_study::{
+    answer,
+    file::Draft,
+    table::{Mapping, Table},
+    terms::{Terms, Work},
+    trial::{Trial, spread},
 };
 use pocketmesh_types::PeerId;
 use std::path::Path;

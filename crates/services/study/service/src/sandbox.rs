@@ -2,7 +2,8 @@
 //! specs/protocol/studies.md §4.
 
 use pocketmesh_api::{Builtin, builtin::Runtime, model::MODEL_PATH};
-use pocketmesh_home::{self as home, Home};
+use pocketmesh_home::{self as home, BlobReader, Config, Home};
+use pocketmesh_host::Context;
 use pocketmesh_local::{
     LocalError, LocalFile, LocalTask, Module, compile, plan, prepare,
     sandbox::{self, ExecutorOptions},
@@ -25,7 +26,7 @@ const LOAD_WITHIN: Duration = Duration::from_secs(120);
 pub struct PrivateSandbox {
     settings: home::Sandbox,
     cache: Option<PathBuf>,
-    blobs: Option<PathBuf>,
+    blobs: Option<BlobReader>,
     memory: Option<u64>,
 }
 
@@ -37,11 +38,20 @@ struct PrivateRunner {
 impl PrivateSandbox {
     /// For the programs of others, within the owner's settings.
     pub fn of(home: &Home) -> Self {
-        let config = home.config();
+        Self::new(home.config(), home.cache().into(), home.blob_reader())
+    }
+
+    /// The same, with a daemon's newest settings.
+    pub fn in_daemon(context: &Context) -> Self {
+        let (cache, blobs) = (context.compiled_programs(), context.blob_reader());
+        context.setting(|config| Self::new(config, cache, blobs))
+    }
+
+    fn new(config: &Config, cache: PathBuf, blobs: BlobReader) -> Self {
         Self {
             settings: config.sandbox,
-            cache: Some(home.cache().into()),
-            blobs: Some(home.blobs()),
+            cache: Some(cache),
+            blobs: Some(blobs),
             memory: Some(config.provide.memory()),
         }
     }
@@ -51,7 +61,7 @@ impl PrivateSandbox {
         Self {
             settings: home.map(|home| home.config().sandbox).unwrap_or_default(),
             cache: Home::shared_cache(),
-            blobs: home.map(Home::blobs),
+            blobs: home.map(Home::blob_reader),
             memory: None,
         }
     }
@@ -78,11 +88,9 @@ impl PrivateSandbox {
 
     /// The file of a model that the owner has added.
     fn weights(&self, Embedding { name, blob, .. }: &Embedding) -> Result<Vec<u8>, SandboxError> {
-        let bytes = self.blobs.as_ref().and_then(|blobs| {
-            std::fs::read(pocketmesh_blobs::store::Inspection::of(blobs).path(*blob)).ok()
-        });
-        bytes
-            .filter(|bytes| BlobId::of(bytes) == *blob)
+        self.blobs
+            .as_ref()
+            .and_then(|blobs| blobs.read(*blob))
             .ok_or_else(|| SandboxError::Model {
                 name: name.clone(),
                 blob: *blob,

@@ -1,6 +1,6 @@
 //! Why a study cannot go on.
 
-use crate::declare;
+use pocketmesh_api::declare;
 
 declare! {
     REGISTER_DAMAGED = "register_damaged":

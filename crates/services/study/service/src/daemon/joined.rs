@@ -1,6 +1,6 @@
 //! The studies in which this device holds data: one running participant for each consent.
 
-use super::Host;
+use super::host::Host;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_study::{
     folder::{Consent, Overlaps, StudyFolder},

@@ -1,12 +1,15 @@
 //! `study join` and `leave`. They write the consent themselves: the daemon has no request for that.
 
-use super::missing;
 use crate::{
-    commands::data,
-    device::private_data::{enforce, epsilon, unwritable, work},
+    api::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES},
+    commands::{
+        data,
+        steps::{enforce, epsilon, unwritable, work},
+        study::status::missing,
+    },
+    sandbox::PrivateSandbox,
 };
 use futures::TryStreamExt;
-use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};
 use pocketmesh_cli::{
     context::Context,
     format::{
@@ -18,15 +21,12 @@ use pocketmesh_cli::{
     output,
     ui::{activity::Activity, question::confirm},
 };
-use pocketmesh_node::{
-    PrivateSandbox,
-    study::{
-        Invitation, accountant,
-        answer::{self, WorkError},
-        folder::{Consent, Joined, StudyFolder},
-        table::{Mapping, Table},
-        terms::{Aggregate, Terms, Work},
-    },
+use pocketmesh_study::{
+    Invitation, accountant,
+    answer::{self, WorkError},
+    folder::{Consent, Joined, StudyFolder},
+    table::{Mapping, Table},
+    terms::{Aggregate, Terms, Work},
 };
 use pocketmesh_types::study::Rho;
 use std::path::Path;

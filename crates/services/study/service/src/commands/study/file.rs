@@ -11,7 +11,7 @@ use pocketmesh_jobs::{
     input_files::InputFiles,
     script::{Packages, Script},
 };
-use pocketmesh_node::study::{
+use pocketmesh_study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,
     terms::Embedding,

@@ -1,57 +1,30 @@
-//! `study`: statistics and learning over data that stays with its holders.
+//! `study status`, and the wording that the other commands take from it.
 
-mod file;
-mod holder;
-mod researcher;
-mod result;
-mod trial;
-
-use crate::cli::study::Study;
-use pocketmesh_api::{study::GET_STUDIES, transfer::Transfer};
+use super::result;
+use crate::api::GET_STUDIES;
+use pocketmesh_api::transfer::Transfer;
 use pocketmesh_cli::{
     context::Context,
     format::{progress, table::Table, terminal::one_line},
-    outcome::{Error, Exit, Outcome},
+    outcome::Error,
     output,
 };
 
-pub async fn dispatch(context: &Context, command: Study) -> Outcome {
-    match command {
-        Study::Try(args) => return trial::run(context, args).await,
-        Study::Run {
-            name,
-            output,
-            partial,
-        } => return researcher::run(context, &name, output.as_deref(), partial).await,
-        Study::New { file } => researcher::create(context, &file).await?,
-        Study::Rm { name, yes } => researcher::remove(context, &name, yes).await?,
-        Study::Status { name } => status(context, name).await?,
-        Study::Join {
-            code,
-            data,
-            mapping,
-            yes,
-        } => holder::join(context, code, data, mapping.into(), yes).await?,
-        Study::Leave { name } => holder::leave(context, &name).await?,
-    }
-    Ok(Exit::Complete)
-}
-
-fn with_transfer(text: &str, transfer: Option<Transfer>) -> String {
+pub fn with_transfer(text: &str, transfer: Option<Transfer>) -> String {
     match transfer {
         Some(transfer) => format!("{text}; {}", progress::line(&transfer)),
         None => text.into(),
     }
 }
 
-fn missing(name: &str) -> Error {
+pub fn missing(name: &str) -> Error {
     Error::usage(format!(
         "there is no such study as `{}`: see `pocketmesh study status`",
         one_line(name)
     ))
 }
 
-async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
+pub async fn show(context: &Context, name: Option<String>) -> Result<(), Error> {
     let mut all = context.client().call(GET_STUDIES, ()).await?;
     all.own
         .retain(|study| name.iter().all(|name| *name == study.name));

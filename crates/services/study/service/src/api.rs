@@ -2,7 +2,7 @@
 //!
 //! No request registers data or joins a study: only the command line does.
 
-use crate::{
+use pocketmesh_api::{
     endpoint::{Endpoint, Json, Raw, SUBMIT},
     transfer::Transfer,
 };

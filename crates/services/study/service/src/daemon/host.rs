@@ -1,5 +1,6 @@
 //! What holders and coordinators need of the daemon.
 
+use crate::sandbox::PrivateSandbox;
 use parking_lot::Mutex;
 use pocketmesh_host::Context;
 use pocketmesh_io::BoxStream;
@@ -109,10 +110,7 @@ impl pocketmesh_study::Host for Host {
     }
 
     fn sandbox(&self) -> Arc<dyn Sandbox> {
-        Arc::new(
-            self.context
-                .with_home(crate::services::studies::sandbox::PrivateSandbox::of),
-        )
+        Arc::new(PrivateSandbox::in_daemon(&self.context))
     }
 
     fn is_paused(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The studies that this device coordinates, as its folder has them.
 
-use super::Host;
+use super::host::Host;
 use parking_lot::Mutex;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_study::coordinator::{self, Study};

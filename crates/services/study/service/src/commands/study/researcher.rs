@@ -1,11 +1,14 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
-use super::{file, missing, result, with_transfer};
-use crate::device::private_data::{unwritable, work};
-use pocketmesh_api::{
-    status::GET_STATUS,
-    study::{GET_STUDIES, OwnStudy, RUN_STUDY, StudyState},
+use super::{file, result};
+use crate::{
+    api::{GET_STUDIES, OwnStudy, RUN_STUDY, StudyState},
+    commands::{
+        steps::{unwritable, work},
+        study::status::{missing, with_transfer},
+    },
 };
+use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_cli::{
     context::Context,
     format::{quantity, spending::if_priced, terminal::one_line},
@@ -15,7 +18,7 @@ use pocketmesh_cli::{
     ui::{activity::Activity, question::confirm},
 };
 use pocketmesh_home::Home;
-use pocketmesh_node::study::{
+use pocketmesh_study::{
     coordinator::{self, Plan, Study},
     file::Draft,
     folder::StudyFolder,

@@ -1,10 +1,8 @@
 //! The requests about studies.
 
-use super::{Host, State, views};
-use pocketmesh_api::{
-    Answer, Api, Chunks, Code, Failure,
-    study::{FETCH_TERMS, FetchTerms, GET_STUDIES, RUN_STUDY, Studies},
-};
+use super::{host::Host, state::State, views};
+use crate::api::{FETCH_TERMS, FetchTerms, GET_STUDIES, RUN_STUDY, Studies};
+use pocketmesh_api::{Answer, Api, Chunks, Code, Failure};
 use pocketmesh_host::answers::in_pieces;
 use pocketmesh_study::{Invitation, holder};
 use pocketmesh_types::StudyId;

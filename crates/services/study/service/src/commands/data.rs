@@ -1,10 +1,10 @@
 //! `data`: what studies may ask about, and its privacy budget.
 
 use crate::{
-    cli::study::{AddData, Data},
-    device::private_data::{enforce, epsilon, unwritable, work},
+    api::{DataSet, GET_STUDIES},
+    args::{AddData, Data},
+    commands::steps::{enforce, epsilon, unwritable, work},
 };
-use pocketmesh_api::study::{DataSet, GET_STUDIES};
 use pocketmesh_cli::{
     context::Context,
     format::{
@@ -15,7 +15,7 @@ use pocketmesh_cli::{
     outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_node::study::{
+use pocketmesh_study::{
     folder::{Addition, Entry, StudyFolder},
     table::{Survey, Table as Rows},
 };

@@ -2,11 +2,21 @@
 
 use clap::{Args, Subcommand};
 use pocketmesh_cli::args::path;
-use pocketmesh_node::study::{
+use pocketmesh_study::{
     table::{Decimal, Mapping},
     terms::Epsilon,
 };
 use std::path::PathBuf;
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Compute statistics or train a model on data that never leaves its owners' devices
+    #[command(subcommand)]
+    Study(Study),
+    /// Register data for studies, with a privacy budget
+    #[command(subcommand)]
+    Data(Data),
+}
 
 /// `data`
 #[derive(Debug, Subcommand)]

@@ -1,21 +1,21 @@
 //! Studies: this device as a holder of private data, and as a researcher.
 //! specs/protocol/studies.md.
 
-pub mod entries;
 mod grants;
 mod handlers;
 mod host;
 mod joined;
 mod own;
-pub mod sandbox;
+mod state;
 mod views;
 
+use crate::{entries, reasons};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use joined::Joined;
 use own::Own;
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Api, reason};
+use pocketmesh_api::{Answer, Api};
 use pocketmesh_home::Config;
 use pocketmesh_home::services::{Change, ServiceData};
 use pocketmesh_host::{
@@ -27,6 +27,7 @@ use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
 use pocketmesh_types::PeerId;
 use pocketmesh_types::Service as Metered;
+use state::State;
 use std::collections::BTreeSet;
 use std::{
     io,
@@ -43,14 +44,6 @@ const STREAMS_PER_PEER_MAX: usize = 4;
 pub struct Studies {
     state: Arc<State>,
     _first_scan: JoinSet<()>,
-}
-
-/// What the service shares with its handlers.
-struct State {
-    host: Arc<Host>,
-    folder: StudyFolder,
-    own: Own,
-    joined: Mutex<Joined>,
 }
 
 /// Withdraws every consent in the data folder `dir`, because it is no longer known what they have
@@ -110,7 +103,7 @@ impl Service for Studies {
                 },
                 ..ServiceData::new("studies", entries::ALL)
             },
-            reasons: reason::studies::ALL,
+            reasons: reasons::ALL,
             protocol: Metered::Study.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),

@@ -2,6 +2,7 @@
 //! and knows credit only through the [meters](crate::settlement::Meters).
 
 pub mod answers;
+mod carry_over;
 pub mod deliveries;
 pub mod exit;
 mod gauge;
@@ -10,9 +11,14 @@ pub mod sites;
 pub mod storage;
 pub mod studies;
 
+pub use carry_over::CarryOver;
+
 use crate::{context::Context, fleet::Fleet, settlement::Paid};
 use core::time::Duration;
 use pocketmesh_types::{PeerId, Service, Usage, rental::HOUR};
+
+/// How the CBOR of a [`Record`](crate::Record) begins that a later one will make needless.
+pub const PASSING_PREFIX: &[u8] = b"\xa1\x67Storage";
 
 macro_rules! effects {
     ($($service:ident($effect:ty),)+) => {
@@ -70,6 +76,14 @@ impl Services {
             Service::Exit => &mut self.exit,
             Service::Study | Service::Model => &mut self.deliveries,
         }
+    }
+
+    /// The peers on which this device relies: its keepers, and the edges of its sites.
+    pub fn partners(&self) -> impl Iterator<Item = PeerId> {
+        let clients = self.storage.clients().values();
+        let keepers = clients.flat_map(|client| client.contacts().keys().copied());
+        let publishers = self.sites.publishers().values();
+        keepers.chain(publishers.flat_map(sites::Publisher::edges))
     }
 
     pub(crate) fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {

@@ -13,6 +13,7 @@ use crate::compute::{
 use checkpoint::Checkpoint;
 use pocketmesh_home::{Home, KeyError, journal_context};
 use pocketmesh_ledger as ledger;
+use pocketmesh_protocol::services::PASSING_PREFIX;
 use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal, LockError,
@@ -36,8 +37,8 @@ const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 /// The same for [`compute::Record::Compacted`].
 const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
 
-/// The same for records about storage.
-const STORAGE_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x67Storage";
+/// The same for any record of the protocol.
+const PROTOCOL_PREFIX: &[u8] = b"\xa1\x68Protocol";
 
 /// The first byte of a [`WithResults`]. No CBOR begins with it.
 const RESULTS_PREFIX: u8 = 0xff;
@@ -129,7 +130,8 @@ impl Entry {
 
     /// Whether a later entry will make this one needless. Only the first bytes are read.
     pub fn is_passing(bytes: &[u8]) -> bool {
-        Self::is_credit(bytes) || bytes.starts_with(STORAGE_PREFIX)
+        let record = bytes.strip_prefix(PROTOCOL_PREFIX).unwrap_or_default();
+        Self::is_credit(bytes) || record.starts_with(PASSING_PREFIX)
     }
 
     /// The size of the results that this entry sums up, if it does. Other entries are not decoded.

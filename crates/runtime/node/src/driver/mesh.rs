@@ -131,26 +131,15 @@ impl Mesh {
     /// Tells the network which peers matter.
     pub async fn note_partners(&self, peer: &Peer, is_frugal: bool, others: Vec<PeerId>) {
         let members = peer.fleet().listed().map(|member| member.peer);
-        // A frugal device dials its keepers, edges and colleagues only when it needs them.
-        let clients = peer
-            .services()
-            .storage
-            .clients()
-            .values()
-            .filter(|_| !is_frugal);
-        let keepers = clients.flat_map(|client| client.contacts().keys().copied());
-        let publishers = peer.services().sites.publishers().values();
-        let edges = publishers
-            .filter(|_| !is_frugal)
-            .flat_map(|publisher| publisher.edges());
+        // A frugal device dials its colleagues and the partners of services only when it needs them.
+        let of_services = peer.services().partners().filter(|_| !is_frugal);
         let grants = peer.consent().grants();
         let granted = grants.trusted.iter().chain(grants.borrowers.keys());
         let granted = granted.filter(|it| !is_frugal && !peer.denied().contains(it));
         let partners = members
             .chain(peer.partners())
             .chain(granted.copied())
-            .chain(keepers)
-            .chain(edges)
+            .chain(of_services)
             .chain(others)
             .collect();
         let _ = self.network.note_use(partners).await;

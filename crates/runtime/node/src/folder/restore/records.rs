@@ -2,33 +2,21 @@
 
 use crate::journal::{Entry, replay};
 use pocketmesh_home::layout;
-use pocketmesh_protocol::{
-    Record, fleet, membership,
-    services::{
-        storage::{self, Rental},
-        studies,
-    },
-};
+use pocketmesh_protocol::{Record, fleet, membership, services::CarryOver};
 use pocketmesh_store::{
     FolderLock, Journal,
     journal::{self, BoxError, Event, Segment},
 };
-use pocketmesh_types::{DataId, Hash, LockerId, StudyId, study::Disclosure};
+use pocketmesh_types::Hash;
 use pocketmesh_wire::{Strict, fleet::SignedList};
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 /// What the journals of a folder say about these things.
 #[derive(Debug, Default)]
 struct Summary {
-    disclosures: BTreeMap<(DataId, StudyId), Disclosure>,
     fleet: Option<fleet::Record>,
     roll: Vec<membership::Record>,
-    /// The keeper's clock, in seconds.
-    age: u64,
-    rentals: BTreeMap<LockerId, Option<Rental>>,
+    services: CarryOver,
     /// The number of the next record. `None` if any records are lost.
     end: Option<u64>,
 }
@@ -89,34 +77,20 @@ impl Summary {
 
     fn take(&mut self, record: Record) {
         match record {
-            Record::Studies(studies::Record(data, study, disclosure)) => {
-                let known = self.disclosures.entry((data, study)).or_insert(disclosure);
-                *known = larger(*known, disclosure);
-            }
             Record::Fleet(record) => self.fleet = Some(record),
             Record::Membership(record) => self.roll.push(record),
-            Record::Storage(storage::Record::Age(age)) => self.age = age,
-            Record::Storage(storage::Record::Rental(locker, rental)) => {
-                self.rentals.insert(locker, rental);
-            }
-            // These go back with the credit that pays for them. specs/protocol/settlement.md §8.
-            Record::Storage(storage::Record::Tab(..)) | Record::Sites(_) | Record::Compute(_) => {}
+            other => self.services.take(other),
         }
     }
 
     fn news_for(&self, backup: &Self) -> Vec<Record> {
-        let mut news = Vec::new();
-        for (&(data, study), &present) in &self.disclosures {
-            let old = backup.disclosures.get(&(data, study)).copied();
-            let new = old.map_or(present, |old| larger(old, present));
-            if old != Some(new) {
-                news.push(Record::Studies(studies::Record(data, study, new)));
-            }
-        }
-        news.extend(self.newer_fleet(backup).map(Record::Fleet));
+        let mut news = Vec::from_iter(self.newer_fleet(backup).map(Record::Fleet));
         // A replay skips what the backup has too. A removed member must not return.
         news.extend(self.roll.iter().cloned().map(Record::Membership));
-        news.extend(self.newer_rentals(backup).into_iter().map(Record::Storage));
+        news.extend(
+            self.services
+                .news_for(&backup.services, self.end > backup.end),
+        );
         news
     }
 
@@ -133,43 +107,6 @@ impl Summary {
             (list, old) => list.as_ref() != old,
         };
         is_newer.then_some(fleet::Record { list })
-    }
-
-    /// The kept lockers stay, so their rentals do. An old one could end although it was paid since.
-    fn newer_rentals(&self, backup: &Self) -> Vec<storage::Record> {
-        if self.age < backup.age {
-            return Vec::new();
-        }
-        let mut rentals = self.rentals.clone();
-        if self.end > backup.end {
-            // A checkpoint drops the records of rentals that have ended.
-            for &locker in backup.rentals.keys() {
-                rentals.entry(locker).or_default();
-            }
-        } else if backup
-            .rentals
-            .keys()
-            .any(|locker| !rentals.contains_key(locker))
-        {
-            // A newer clock would end the rentals whose newer records are lost.
-            return Vec::new();
-        }
-        rentals.retain(|locker, rental| backup.rentals.get(locker) != Some(&*rental));
-        let age = (self.age > backup.age).then_some(storage::Record::Age(self.age));
-        let rentals = rentals
-            .into_iter()
-            .map(|(locker, rental)| storage::Record::Rental(locker, rental));
-        age.into_iter().chain(rentals).collect()
-    }
-}
-
-fn larger(one: Disclosure, other: Disclosure) -> Disclosure {
-    Disclosure {
-        researcher: other.researcher,
-        answers: one.answers.max(other.answers),
-        last_round: one.last_round.max(other.last_round),
-        cost: one.cost.max(other.cost),
-        at: one.at.max(other.at),
     }
 }
 
@@ -194,7 +131,11 @@ fn append(copy: &Path, context: Hash, records: Vec<Record>) -> Result<(), BoxErr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::{PeerId, UnixTime, study::Rho};
+    use pocketmesh_protocol::services::studies;
+    use pocketmesh_types::{
+        DataId, PeerId, StudyId, UnixTime,
+        study::{Disclosure, Rho},
+    };
     use std::fs;
     use tempfile::TempDir;
 
@@ -237,7 +178,11 @@ mod tests {
             let was_sound = carry_over(present.path(), copy.path(), CONTEXT).expect("carried");
             assert_eq!(was_sound, name == "journal");
             let restored = Summary::salvage(copy.path(), CONTEXT);
-            let costs = Vec::from_iter(restored.disclosures.values().map(|spent| spent.cost.0));
+            let records = restored.services.news_for(&CarryOver::default(), true);
+            let costs = Vec::from_iter(records.iter().filter_map(|record| match record {
+                Record::Studies(studies::Record(.., spent)) => Some(spent.cost.0),
+                _ => None,
+            }));
             assert_eq!(costs, [5, 3, 7], "{name}");
             let scanned = journal::scan(copy.path(), CONTEXT, |_, _| Ok(())).expect("sound");
             assert_eq!(scanned.records, 4, "the smaller cost is not appended");

@@ -11,6 +11,7 @@ use std::{
     io::{self, BufRead, BufReader, Read, Seek},
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::Path,
+    time::Duration,
 };
 
 const BUFFER_BYTES: usize = 128 << 10;
@@ -166,6 +167,14 @@ fn md5(source: impl Read) -> io::Result<Vec<u8>> {
         let len = bytes.len();
         source.consume(len);
     }
+}
+
+/// How much longer a file must stay as it is. The clock of a file server may be ahead.
+pub fn remaining_rest(stat: &Stat, rest: Duration) -> Duration {
+    let (seconds, nanos) = stat.changed();
+    let changed = i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
+    let age = jiff::Timestamp::now().as_nanosecond().abs_diff(changed);
+    rest.saturating_sub(Duration::from_nanos(age.try_into().unwrap_or(u64::MAX)))
 }
 
 #[cfg(test)]

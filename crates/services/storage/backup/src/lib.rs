@@ -23,10 +23,12 @@ mod report;
 mod schedule;
 pub mod series;
 pub mod serve;
+mod settings;
 mod store;
 
 pub use error::{Error, FileError, Result, Usage};
 pub use pocketmesh_storage::{is_block_file, snapshots::Keep};
 pub use report::{Ending, Report};
-pub use schedule::{Schedule, Settings};
+pub use schedule::Schedule;
+pub use settings::Settings;
 pub use store::Store;

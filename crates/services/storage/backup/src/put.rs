@@ -4,7 +4,9 @@
 mod again;
 mod databases;
 mod file_systems;
+mod item;
 mod links;
+mod logs;
 mod options;
 mod plan;
 mod reader;
@@ -18,9 +20,9 @@ mod tree;
 mod walk;
 mod writers;
 
+pub(crate) use item::Root;
 pub use options::{Folders, Mode, Options};
 pub use rest::REST;
-pub(crate) use tree::Root;
 
 use crate::{
     Keep, Report, Result, Settings, Store, Usage,
@@ -28,6 +30,7 @@ use crate::{
     paths::{self, is_file},
     series,
 };
+use item::{Item, State};
 use plan::Plan;
 use pocketmesh_api::{
     ClientError,
@@ -46,7 +49,7 @@ use std::{
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
-use tree::{Item, State, Tree};
+use tree::Tree;
 use walk::Walker;
 
 /// So many of the longest paths fit into a request, even with escapes.
@@ -353,7 +356,7 @@ impl Run {
             rule: rest::Rule::new(self.rest),
             scratch: &self.scratch,
         };
-        sender.send_all().await?;
+        databases::send_all(&mut sender).await?;
         if sender.plan.mode == Mode::Backup && is_in_use {
             again::catch_up(&mut sender).await?;
             // A file that is its own source is reported as unread.

@@ -2,6 +2,7 @@
 
 pub mod archive;
 mod body;
+mod extents;
 pub mod files;
 pub mod snapshots;
 pub mod uploads;

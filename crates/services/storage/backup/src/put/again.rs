@@ -5,8 +5,10 @@
 //! the snapshot has them when it began.
 
 use super::{
+    databases,
+    item::{Item, State},
     send::Sender,
-    tree::{Item, State, Tree},
+    tree::Tree,
 };
 use crate::{
     Result,
@@ -145,7 +147,7 @@ async fn pass(sender: &mut Sender<'_>, folder: &str) -> Result<Vec<String>> {
         ..
     } = merge;
     tree.items.splice(range.start..range.start, items);
-    sender.send_all().await?;
+    databases::send_all(sender).await?;
     keep_earlier(sender, earlier);
     Ok(changed)
 }

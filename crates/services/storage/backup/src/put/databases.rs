@@ -3,19 +3,21 @@
 //! One that may be in use is copied on this machine first, so the keepers get no failed attempt.
 
 use super::{
-    Mode,
+    item::State,
+    options::Mode,
     reader::Reader,
     rest,
     send::Sender,
     sqlite::{self, Attempt, Duplicate},
-    tree::{State, Tree},
+    tree::Tree,
 };
 use crate::{
     Error, FileError, Result,
+    contents::remaining_rest,
     paths::{self, LOG_SUFFIXES},
 };
 use pocketmesh_io::blocking;
-use std::{io, path::Path, time::Duration};
+use std::{io, mem, path::Path, time::Duration};
 use tokio::time::sleep;
 
 /// A database that nobody has written for so long is not worth the room of a copy. *Guess*.
@@ -28,25 +30,22 @@ const PATIENCE: [Duration; 3] = [
     Duration::from_secs(10),
 ];
 
-fn is_database(tree: &Tree, path: &str) -> bool {
-    tree.get(path).is_some_and(|item| item.problem().is_none())
-        && Reader::open(&tree.root.place_of(path)).is_ok_and(|it| sqlite::is_database(&it))
-}
-
-/// Whether a stored path that the tree lacks was the log of one of its databases.
-pub fn is_stale_log(tree: &Tree, path: &str) -> bool {
-    paths::database_of(path).is_some_and(|it| is_database(tree, it))
-}
-
-/// The databases that may have a log, even if they are unchanged themselves.
-pub fn with_logs(tree: &Tree) -> impl Iterator<Item = String> {
-    let named = tree.paths().filter_map(paths::database_of);
-    let named = named.chain([&*tree.root.top]);
-    named.filter(|it| is_database(tree, it)).map(String::from)
+/// Sends all that is unsent, and the databases last.
+pub async fn send_all(sender: &mut Sender<'_>) -> Result<()> {
+    sender.send_files().await?;
+    for database in mem::take(&mut sender.databases) {
+        settle(sender, &database).await?;
+        // One that has vanished gets another turn if it comes back.
+        let item = sender.plan.tree.get(&database);
+        if item.is_some_and(|it| !matches!(it.state, State::Gone)) {
+            sender.settled.insert(database);
+        }
+    }
+    Ok(())
 }
 
 /// Leaves a database stored, unread or gone, and its logs gone.
-pub async fn settle(sender: &mut Sender<'_>, database: &str) -> Result<()> {
+async fn settle(sender: &mut Sender<'_>, database: &str) -> Result<()> {
     let plan = &mut *sender.plan;
     for log in LOG_SUFFIXES.map(|suffix| format!("{database}{suffix}")) {
         let Ok(at) = plan.tree.search(&log) else {
@@ -79,7 +78,7 @@ async fn store(sender: &mut Sender<'_>, at: usize) -> Result<()> {
         return Ok(());
     }
     let reader = Reader::open(&place)?;
-    if !has_log && rest::remaining(&reader.opened, IDLE).is_zero() {
+    if !has_log && remaining_rest(&reader.opened, IDLE).is_zero() {
         sender.plan.tree.items[at].stat = reader.opened;
         match sender.stream(at, reader).await {
             // Its program has woken up.
@@ -96,7 +95,7 @@ async fn store(sender: &mut Sender<'_>, at: usize) -> Result<()> {
         let opened = reader.opened;
         drop(reader);
         if !has_log {
-            sleep(rest::remaining(&opened, sender.rule.rest)).await;
+            sleep(remaining_rest(&opened, sender.rule.rest)).await;
         }
     }
     // A full disk concerns only this file.

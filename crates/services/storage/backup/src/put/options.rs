@@ -1,6 +1,6 @@
 //! What a run is asked to store, and where.
 
-use super::tree::Root;
+use super::item::Root;
 use crate::{
     Error, Result, Settings, Store, Usage,
     listing::{self, Cursor, View},

@@ -1,10 +1,12 @@
 //! Compares a tree with the storage: what to send, and what is gone. specs/protocol/backups.md §1.
 
 use super::{
-    Mode, databases,
+    item::State,
+    logs,
+    options::Mode,
     removals::{Gone, Removals},
     seen::Seen,
-    tree::{State, Tree},
+    tree::Tree,
 };
 use crate::{
     Result, Store, contents,
@@ -181,7 +183,7 @@ impl Plan {
     async fn miss(&mut self, stored: StoredFile, previous: Option<&mut Cursor<'_>>) -> Result<()> {
         // Even an excluded log would corrupt the next state of its database.
         let is_stale_log =
-            self.mode != Mode::Backup && databases::is_stale_log(&self.tree, &stored.path);
+            self.mode != Mode::Backup && logs::is_stale_log(&self.tree, &stored.path);
         if self.tree.hides(&stored.path) && !is_stale_log {
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! Tells the daemon what a run has seen, for its snapshot.
 
-use super::tree::{Item, State};
+use super::item::{Item, State};
 use crate::{Result, Store, store::push_line};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{

@@ -1,7 +1,7 @@
 //! The stored paths that a source lacks, and which of that looks like a slip.
 //! specs/protocol/backups.md §2.
 
-use super::tree::{State, Tree};
+use super::{item::State, tree::Tree};
 use crate::{contents::Likeness, paths};
 use pocketmesh_types::text::count;
 use std::{

@@ -10,7 +10,7 @@ use super::{
     seen,
     writers::{Writer, Writers},
 };
-use crate::contents::Stat;
+use crate::contents::{Stat, remaining_rest};
 use pocketmesh_io::blocking;
 use std::{
     io, mem,
@@ -31,14 +31,6 @@ const ROUNDS: usize = 3;
 const LOOKS_PER_ROUND: u32 = 10;
 const RESTLESS: &str =
     "it is rewritten all the time; stop its program, or back up a dump that --before makes";
-
-/// How much longer a file must stay as it is. The clock of a file server may be ahead.
-pub fn remaining(stat: &Stat, rest: Duration) -> Duration {
-    let (seconds, nanos) = stat.changed();
-    let changed = i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
-    let age = jiff::Timestamp::now().as_nanosecond().abs_diff(changed);
-    rest.saturating_sub(Duration::from_nanos(age.try_into().unwrap_or(u64::MAX)))
-}
 
 /// Decides which files must be watched. All calls block.
 #[derive(Clone)]
@@ -62,7 +54,8 @@ impl Rule {
 
     /// Whether a file can be read at once.
     pub fn has_rested(&self, reader: &Reader, place: &Path) -> bool {
-        remaining(&reader.opened, self.rest).is_zero() && self.busy_writer(reader, place).is_none()
+        remaining_rest(&reader.opened, self.rest).is_zero()
+            && self.busy_writer(reader, place).is_none()
     }
 
     pub fn writer(&self, file: &Stat) -> Option<Writer> {
@@ -75,7 +68,7 @@ impl Rule {
     /// The file's writer, unless the file's times show that it merely keeps it open.
     fn busy_writer(&self, reader: &Reader, place: &Path) -> Option<Writer> {
         let writer = self.writer(&reader.opened)?;
-        let is_recent = |span| !remaining(&reader.opened, span).is_zero();
+        let is_recent = |span| !remaining_rest(&reader.opened, span).is_zero();
         let hides_writes = || {
             let about = reader.file.metadata();
             about.is_ok_and(|about| FileSystems::default().hides_writes(place, &about))
@@ -165,7 +158,7 @@ impl Watch {
         let (mut trials, mut verdicts) = blocking(move || begin(files)).await;
         let waits = trials
             .iter()
-            .map(|trial| remaining(&trial.reader.opened, self.rule.rest));
+            .map(|trial| remaining_rest(&trial.reader.opened, self.rule.rest));
         let wait = waits.max().unwrap_or_default();
         for _ in 0..LOOKS_PER_ROUND {
             sleep(wait / LOOKS_PER_ROUND).await;
@@ -290,7 +283,7 @@ impl Trial {
         }
         let mut rest = rule.rest_while_open();
         if !writer.has_map {
-            rest = remaining(&self.reader.opened, rest);
+            rest = remaining_rest(&self.reader.opened, rest);
         }
         Ok(Outcome::Open { rest })
     }

@@ -3,7 +3,7 @@
 //! It is a cache. If it is missing, damaged or cannot be written, runs compare contents. It grows
 //! during a run, so an interrupted one goes on where it was. All calls block.
 
-use super::tree::Item;
+use super::item::Item;
 use crate::contents::Stat;
 use pocketmesh_io::atomic_file::{self, Access};
 use std::{
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_file_in_tmpfs_is_never_known_however_old_it_is() {
-        use crate::put::{Folders, tree::Root, walk::Walker};
+        use crate::put::{item::Root, options::Folders, walk::Walker};
         use pocketmesh_inputs::patterns::Patterns;
 
         let folder = tempfile::tempdir().unwrap();

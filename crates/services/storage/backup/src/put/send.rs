@@ -3,12 +3,13 @@
 //! One request follows the other, so that neighbours in a folder are neighbours in a pack.
 
 use super::{
-    Mode, databases,
+    item::State,
+    logs,
+    options::Mode,
     plan::Plan,
     reader::Reader,
     rest::{Rule, Verdict, WATCHED_AT_ONCE, Watch},
     sqlite,
-    tree::State,
     walk::has_vanished,
 };
 use crate::{
@@ -66,8 +67,9 @@ enum Opened {
 }
 
 impl Sender<'_> {
-    pub async fn send_all(&mut self) -> Result<()> {
-        let with_logs = databases::with_logs(&self.plan.tree);
+    /// Sends all but the databases, which it only notes.
+    pub async fn send_files(&mut self) -> Result<()> {
+        let with_logs = logs::with_logs(&self.plan.tree);
         self.databases
             .extend(with_logs.filter(|it| !self.settled.contains(it)));
         let mut batch = Vec::new();
@@ -92,16 +94,7 @@ impl Sender<'_> {
             batch.push(at);
             bytes += len;
         }
-        self.send(batch).await?;
-        for database in mem::take(&mut self.databases) {
-            databases::settle(self, &database).await?;
-            // One that has vanished gets another turn if it comes back.
-            let item = self.plan.tree.get(&database);
-            if item.is_some_and(|it| !matches!(it.state, State::Gone)) {
-                self.settled.insert(database);
-            }
-        }
-        Ok(())
+        self.send(batch).await
     }
 
     /// Leaves each of these items stored, unread or gone, unless it is a database.

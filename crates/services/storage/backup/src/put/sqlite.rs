@@ -4,7 +4,10 @@
 //! file. So nothing else in a run may touch a database while it is copied.
 
 use super::{reader::Reader, rest};
-use crate::{contents::Stat, paths};
+use crate::{
+    contents::{Stat, remaining_rest},
+    paths,
+};
 use rusqlite::{
     Connection, ErrorCode, OpenFlags,
     backup::{Backup, StepResult},
@@ -146,7 +149,7 @@ impl Attempt<'_> {
     /// Copies the bytes of all parts. `None` unless they have rested, and do so throughout.
     fn copy_at_rest(&self, target: &Path) -> io::Result<Option<Logs>> {
         let before = parts(self.place);
-        let is_recent = |stat: &Stat| !rest::remaining(stat, self.rest).is_zero();
+        let is_recent = |stat: &Stat| !remaining_rest(stat, self.rest).is_zero();
         if before[0].is_none() || before.iter().flatten().any(is_recent) {
             return Ok(None);
         }

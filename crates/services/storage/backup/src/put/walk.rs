@@ -1,9 +1,9 @@
 //! Lists the files of a source, or of a folder in it. All calls block.
 
 use super::{
-    Folders,
     file_systems::FileSystems,
-    tree::{Item, Root},
+    item::{Item, Root},
+    options::Folders,
 };
 use crate::{Settings, attributes, contents::Stat};
 use pocketmesh_inputs::patterns::Patterns;

@@ -5,7 +5,7 @@
 //! watch a file in vain.
 
 use super::rest;
-use crate::contents::Stat;
+use crate::contents::{Stat, remaining_rest};
 use pocketmesh_io::procfs;
 use std::{
     collections::HashMap,
@@ -41,7 +41,7 @@ impl Writers {
     /// meanwhile, and has not written yet, has not torn it.
     pub fn of(&self, file: &Stat) -> Option<Writer> {
         let age = self.last().as_ref().map(|look| look.began.elapsed());
-        if age.is_none_or(|age| !rest::remaining(file, age + CLOCK_LAG).is_zero()) {
+        if age.is_none_or(|age| !remaining_rest(file, age + CLOCK_LAG).is_zero()) {
             self.look();
         }
         self.at_last_look(file)

@@ -3,7 +3,7 @@
 //! Their files stay as they are, because `upgrade check`, `restore` and `storage schedule` also
 //! read folders that no daemon has upgraded.
 
-use super::Settings;
+use crate::Settings;
 use serde::Deserialize;
 
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,9 @@
 //! Lists, reads and removes stored files.
 
-use super::{failure, path_of, snapshots};
+use super::{
+    extents::{LostPacks, with_extents},
+    failure, path_of, snapshots,
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
     Answer, Chunks, Failure,
@@ -11,20 +14,6 @@ use pocketmesh_storage::{
     Entry, Error, Extent, File, Index, Listed, Locker, Query, SOURCE, View, check_path,
 };
 use std::{collections::HashSet, io, sync::Arc};
-
-pub(super) type LostPacks = HashSet<u64>;
-
-/// The fields of a row that follow from where its bytes are.
-pub(super) fn with_extents(extents: &[Extent], lost: &LostPacks) -> StoredFile {
-    StoredFile {
-        is_lost: extents.iter().any(|Extent(pack, ..)| lost.contains(pack)),
-        // Half of a random id is enough to sort by, and fits the numbers of JavaScript.
-        position: extents
-            .first()
-            .map(|&Extent(pack, offset, _)| (pack as u32, offset)),
-        ..StoredFile::default()
-    }
-}
 
 fn row(
     File {

@@ -2,8 +2,8 @@
 
 use super::{
     body::Body,
+    extents::{LostPacks, with_extents},
     failure,
-    files::{LostPacks, with_extents},
 };
 use pocketmesh_api::{
     Answer, Chunks, Failure,

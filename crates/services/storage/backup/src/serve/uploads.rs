@@ -1,6 +1,6 @@
 //! Takes the files that a command sends.
 
-use super::{body::Body, failure, files::with_extents, path_of};
+use super::{body::Body, extents::with_extents, failure, path_of};
 use pocketmesh_api::{
     Answer, Chunks, Failure,
     storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX},

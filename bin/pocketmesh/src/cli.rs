@@ -19,7 +19,6 @@ mod model;
 mod native;
 mod provide;
 mod services;
-pub mod storage;
 mod support;
 mod testnet;
 pub mod usage;
@@ -291,12 +290,6 @@ pub enum Command {
     /// DIR/answers.jsonl. `-- --top N` sets the number of classes. If a file is no such picture,
     /// the exit code is 3.
     Classify(Infer),
-    /// Back up and restore your files, stored encrypted on other peers
-    #[command(subcommand)]
-    Storage(storage::Storage),
-    /// Offer disk space for other peers' encrypted files
-    #[command(subcommand)]
-    Keep(storage::Keep),
     #[command(flatten)]
     OfService(services::OfService),
     /// Show what this device gave and earned by day, and what its credit buys

@@ -26,7 +26,6 @@ mod grants;
 mod identity;
 mod infer;
 mod job;
-mod keep;
 mod ledger;
 mod lend;
 mod mesh;
@@ -41,7 +40,6 @@ mod reputation;
 mod restore;
 mod service;
 mod status;
-mod storage;
 mod support;
 mod test_tokens;
 mod testnet;
@@ -66,14 +64,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
     if let Command::Completions { shell } = cli.command {
         return completions(shell);
     }
-    let context = Context::new(
-        cli.global,
-        [
-            vec![&storage::StorageCommands as _],
-            crate::services::commands(),
-        ]
-        .concat(),
-    )?;
+    let context = Context::new(cli.global, crate::services::commands())?;
     if !matches!(cli.command, Command::Daemon(_)) {
         which_peer::load_names(&context).await;
     }
@@ -126,8 +117,6 @@ pub async fn dispatch(cli: Cli) -> Outcome {
             infer::run(&context, ModelKind::Rerank, texts, Some(query)).await
         }
         Command::Classify(args) => infer::run(&context, ModelKind::Classify, args, None).await,
-        Command::Storage(command) => storage::dispatch(&context, command).await,
-        Command::Keep(command) => keep::dispatch(&context, command).await,
         Command::OfService(command) => command.run(&context).await,
         Command::Earnings => earnings::show(&context).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,

@@ -14,6 +14,8 @@ mod mesh;
 mod preview1;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
+#[path = "../../../crates/services/storage/service/tests/processes/mod.rs"]
+mod storage;
 #[path = "../../../crates/runtime/sandbox/tests/zoo/text.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod text;

@@ -195,7 +195,7 @@ fn restart(context: &Context) -> Error {
     // The owner may have changed that setting since the start.
     let mut arguments = std::env::args_os().filter(|argument| argument != "--private");
     let name = arguments.next().unwrap_or_else(|| "pocketmesh".into());
-    let started = pocketmesh_local::sandbox::this_binary();
+    let started = pocketmesh_io::this_binary();
     let failed = started.map_or_else(
         |error| error,
         |binary| Command::new(binary).arg0(name).args(arguments).exec(),

@@ -1,7 +1,6 @@
 //! `doctor`: checks what this machine can provide and what it lacks. Each finding is one line, with
 //! a remedy where there is one.
 
-mod finding;
 mod machine;
 mod platform;
 mod reach;
@@ -14,14 +13,13 @@ use super::{
     provide::sentence,
     status::{DOUBLE, services, wrong_clock},
 };
-use finding::{Finding, Verdict};
 use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
-    storage::SafetyState,
 };
 use pocketmesh_cli::{
     context::Context,
+    finding::{self, Finding, Verdict},
     format::quantity,
     outcome::{Exit, Outcome},
     output,
@@ -187,7 +185,9 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let findings = findings.chain(status.problems.iter().map(problem));
     let mut findings: Vec<_> = findings.collect();
     findings.extend(reach::members(context).await);
-    findings.extend(stored_files(context).await);
+    for service in &context.services {
+        findings.extend(service.findings(context).await);
+    }
     findings.extend(
         context
             .home()
@@ -199,21 +199,6 @@ async fn daemon(context: &Context) -> Vec<Finding> {
         findings.extend(earning(&status));
     }
     findings
-}
-
-/// Whether the stored files are safe. The problems say if a cause is a failure.
-async fn stored_files(context: &Context) -> Option<Finding> {
-    let (safety, own) = super::storage::status::judged(context).await?;
-    Some(match safety.state {
-        SafetyState::Safe | SafetyState::Empty => {
-            let keepers = super::storage::status::line(&own);
-            Finding::ok("keepers", format!("{}: {keepers}", safety.text))
-        }
-        SafetyState::Pending | SafetyState::AtRisk | SafetyState::Failing => {
-            let remedy = format!("see `{} storage status`", context.program);
-            Finding::lacks("keepers", safety.text).remedy(remedy)
-        }
-    })
 }
 
 /// The status after the services have asked their peers. A daemon that is stuck is asked only once.

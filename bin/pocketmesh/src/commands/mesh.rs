@@ -72,9 +72,7 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
         } => {
             let mut devices = names::devices_of(&member);
             devices.extend(names::find(&member).or(member.parse().ok()));
-            if let Some(warning) = consequences::of_removal(context, &devices).await {
-                output::note(warning);
-            }
+            consequences::warn_of_removal(context, &devices).await;
             if !yes && question::person(context).is_some() {
                 question::confirm(&format!("{}\nremove {member}?", losses(stolen)), false)?;
                 is_warned = true;

@@ -135,7 +135,7 @@ fn a_member_reaches_only_its_own_jobs_and_runs_no_command() {
             ),
             (
                 client
-                    .call(pocketmesh_api::storage::GET_STORAGE, ())
+                    .call(pocketmesh_storage_api::storage::GET_STORAGE, ())
                     .await
                     .err(),
                 "no such request",

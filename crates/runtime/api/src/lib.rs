@@ -9,7 +9,6 @@
 //! machine can reach it.
 
 pub mod attempt;
-pub mod backup;
 pub mod blob;
 pub mod builtin;
 pub mod chain;
@@ -26,7 +25,6 @@ pub mod grant;
 pub mod grid;
 pub mod held;
 pub mod job;
-pub mod keeping;
 pub mod login;
 pub mod market;
 pub mod mesh;
@@ -44,10 +42,8 @@ pub mod rules;
 pub mod run;
 pub mod server;
 pub mod sharing;
-pub mod snapshot;
 pub mod socket;
 pub mod status;
-pub mod storage;
 pub mod story;
 pub mod submit;
 pub mod support;

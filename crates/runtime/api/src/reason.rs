@@ -15,7 +15,6 @@ pub mod neighbour;
 pub mod offer;
 pub mod relay;
 pub mod sharing;
-pub mod storage;
 pub mod trust;
 
 use crate::Finding;

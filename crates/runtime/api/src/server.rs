@@ -15,7 +15,7 @@ mod openapi;
 mod passed;
 mod places;
 
-pub use api::{Api, Handler, Local};
+pub use api::{Api, Gauge, Handler, Local};
 pub(crate) use forward::CUSTODIAN;
 pub use forward::{OpenTunnel, Tunnel, serve_tunnel};
 pub use guard::Tokens;

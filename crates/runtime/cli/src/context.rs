@@ -2,12 +2,13 @@
 
 use crate::{
     args::Global,
+    finding::Finding,
     outcome::{Error, Outcome},
 };
 use async_trait::async_trait;
 use clap::ArgMatches;
 use futures::future::LocalBoxFuture;
-use pocketmesh_api::{Client, Status};
+use pocketmesh_api::{Client, ClientError, Status};
 use pocketmesh_home::{Home, layout::MESH_PASS};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{PeerId, text::quoted};
@@ -59,6 +60,34 @@ pub trait Commands: Sync {
 
     /// Has the daemon ask the peers on which the service relies, before `doctor` reads the status.
     async fn refresh(&self, _context: &Context) {}
+
+    /// Its lines in `doctor`, beside the problems that the daemon reports.
+    async fn findings(&self, _context: &Context) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    /// What follows from denying a peer outside the fleet.
+    async fn denial_warnings(
+        &self,
+        _context: &Context,
+        _peer: PeerId,
+    ) -> Result<Vec<String>, ClientError> {
+        Ok(Vec::new())
+    }
+
+    /// What would follow from removing these devices from a closed mesh.
+    async fn removal_warning(
+        &self,
+        _context: &Context,
+        _devices: &[PeerId],
+    ) -> Option<&'static str> {
+        None
+    }
+
+    /// What would follow for others if this device left its mesh.
+    fn leaving_warning(&self, _home: &Home) -> Option<&'static str> {
+        None
+    }
 
     /// Says what a setting for the whole device means for the service, if the owner may not expect it.
     fn warn_of_settings(&self, _context: &Context, _home: &Home) {}

@@ -6,6 +6,7 @@
 //! | `grants`, `which_peer` | what other peers are granted, and which one a name means |
 //! | `ui` | progress, questions and reports |
 //! | `context` | the global flags, resolved, and the [`Commands`](context::Commands) of services |
+//! | `finding` | one line of `doctor` |
 //! | `args` | arguments that several commands take |
 //! | `output`, `system` | standard output and error; files and signals |
 //! | `outcome` | exit codes, and the error that ends a command |
@@ -14,6 +15,7 @@
 pub mod args;
 pub mod background;
 pub mod context;
+pub mod finding;
 pub mod format;
 pub mod grants;
 pub mod outcome;

@@ -204,16 +204,6 @@ impl From<clap::Error> for Error {
     }
 }
 
-impl From<pocketmesh_backup::Error> for Error {
-    fn from(error: pocketmesh_backup::Error) -> Self {
-        match error {
-            pocketmesh_backup::Error::Daemon(error) => error.into(),
-            pocketmesh_backup::Error::Usage(_) => Self::usage(error),
-            _ => Self::failed(error),
-        }
-    }
-}
-
 impl From<OpenError> for Error {
     fn from(error: OpenError) -> Self {
         match error {

@@ -76,9 +76,3 @@ pub async fn put_into(store: &Store, mut bytes: Chunks) -> Answer<Blob> {
         .map_err(Failure::internal)?
         .map_err(|error| put_failure(&error))
 }
-
-/// The failure of a request that names a stranger as the custodian of a locker.
-pub fn no_member() -> Failure {
-    let message = "a custodian must be a member of your fleet: `pocketmesh fleet list` shows them";
-    Failure::new(Code::Invalid, message)
-}

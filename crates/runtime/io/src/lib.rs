@@ -27,6 +27,7 @@
 
 mod activity;
 pub mod atomic_file;
+mod binary;
 mod clock;
 pub mod consent;
 pub mod dns;
@@ -50,6 +51,7 @@ mod watched;
 mod words;
 
 pub use activity::{Activity, STALL_TIMEOUT};
+pub use binary::this_binary;
 pub use clock::now;
 pub use folder::Folder;
 pub use framed::{BoxStream, Framed, Framing, Stream, Width};

@@ -3,6 +3,7 @@
 use crate::machine_code::MachineCode;
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_home::{Sandbox, SandboxBackend, SandboxExecutor};
+use pocketmesh_io::this_binary;
 use pocketmesh_sandbox::platform::{Platform, has_address_space_for};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::self_test::{self, SelfTested};
@@ -65,16 +66,6 @@ pub fn start(
         SandboxExecutor::InProcess => Arc::new(in_process(plan, loader)?),
     };
     Ok(Arc::new(SelfTested::new(executor)))
-}
-
-/// The path of this binary. On Linux, it stays valid even if the file has been replaced since the
-/// start.
-pub fn this_binary() -> io::Result<PathBuf> {
-    if cfg!(target_os = "linux") {
-        Ok(PathBuf::from("/proc/self/exe"))
-    } else {
-        std::env::current_exe()
-    }
 }
 
 /// The configuration of sealed executor processes.

@@ -54,17 +54,7 @@ pub use disk::{network::open_in_network, set_aside::lost_journals, upgrade};
 pub use driver::LoopError;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
-pub use pocketmesh_storage::saved_words;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::sharing::shares::ModelShares;
-pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
-pub use services::storage::unfinished::BackupMark;
-pub use services::{chain, custody::Custody, relay::Relay};
-pub use services::{
-    sharing::Sharing,
-    storage::{
-        Storage,
-        settings::{Keep, keeping_restriction},
-    },
-};
+pub use services::{chain, custody::Custody, relay::Relay, sharing::Sharing};
 pub use views::{reasons, support, wallet};

@@ -7,7 +7,6 @@ pub mod custody;
 mod inbox;
 pub mod relay;
 pub mod sharing;
-pub mod storage;
 
 use crate::{
     blobs::{self, Exchange},

@@ -6,7 +6,6 @@ use crate::histories::{
     disks,
     owner::Owner,
 };
-use pocketmesh_api::snapshot::Snapshot;
 use pocketmesh_backup::{
     Result,
     download::Downloads,
@@ -18,6 +17,7 @@ use pocketmesh_backup::{
 };
 use pocketmesh_protocol::services::storage::Input;
 use pocketmesh_storage::{Entry, Error, Index};
+use pocketmesh_storage_api::snapshot::Snapshot;
 use pocketmesh_types::Hash;
 use std::{
     collections::BTreeSet,

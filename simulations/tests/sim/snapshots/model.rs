@@ -5,7 +5,7 @@ use super::{
     rules::{self, DEFAULT_KEEP, WEEK},
     truth::Truth,
 };
-use pocketmesh_api::snapshot::Snapshot;
+use pocketmesh_storage_api::snapshot::Snapshot;
 use pocketmesh_types::UnixTime;
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -2,7 +2,7 @@
 
 use super::{copy::PlainCopy, model::Ids, programs::DATABASE};
 use jiff::{Timestamp, tz::TimeZone};
-use pocketmesh_api::snapshot::Snapshot;
+use pocketmesh_storage_api::snapshot::Snapshot;
 use pocketmesh_types::UnixTime;
 use std::{collections::BTreeMap, path::Path, time::Duration};
 

@@ -1,16 +1,15 @@
 //! Answers a command from a locker, as the daemon's routes do.
 
-use pocketmesh_api::{
-    Chunks,
-    client::Reply,
-    snapshot::{Baseline, Snapshot, SnapshotSource},
-    storage::{ListStored, PutStored, ReadStored, StorageTransfers, StoredFile},
-};
+use pocketmesh_api::{Chunks, client::Reply};
 use pocketmesh_backup::{
     Store,
     serve::{files, snapshots, uploads},
 };
 use pocketmesh_storage::Locker;
+use pocketmesh_storage_api::{
+    snapshot::{Baseline, Snapshot, SnapshotSource},
+    storage::{ListStored, PutStored, ReadStored, StorageTransfers, StoredFile},
+};
 use std::sync::Arc;
 
 pub struct Direct<'a> {

@@ -18,13 +18,13 @@ use crate::histories::{
     owner::Access,
 };
 use parking_lot::Mutex;
-use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_backup::{
     Error, Report, Settings, latest,
     listing::{self, View},
     put::{Mode, Options, Run},
     serve,
 };
+use pocketmesh_storage_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_types::rental::DAY;
 use std::{
     collections::BTreeSet,

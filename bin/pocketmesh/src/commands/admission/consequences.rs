@@ -3,14 +3,10 @@
 
 use pocketmesh_api::ClientError;
 use pocketmesh_api::fleet::GET_FLEET;
-use pocketmesh_api::keeping::{GET_KEEPING, Rental};
 use pocketmesh_api::status::GET_STATUS;
-use pocketmesh_api::storage::{GET_STORAGE, KeeperState, Locker};
-use pocketmesh_cli::{context::Context, format::quantity, output};
-use pocketmesh_types::rental::{DAY, GRACE_MIN};
-use pocketmesh_types::{PeerId, size::Size};
+use pocketmesh_cli::{context::Context, output};
+use pocketmesh_types::PeerId;
 
-const GRACE_DAYS: u64 = GRACE_MIN.as_secs() / DAY.as_secs();
 const TOWER: &str = "if this device is the tower of that peer, it still cashes its vouchers at \
                      your cost: take the peer out of `chain watch-for`";
 
@@ -39,72 +35,21 @@ async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, Client
              `fleet remove {name}` has removed it"
         )]);
     }
-    let lockers = client.call(GET_STORAGE, ()).await?;
-    let keeping = client.call(GET_KEEPING, ()).await?;
-    let has_chain = client.call(GET_STATUS, ()).await?.chain.is_some();
-    let lockers = lockers.own.iter().chain(&lockers.in_custody);
-    let rentals = keeping
-        .rentals
-        .iter()
-        .filter(|rental| rental.client == peer);
-    Ok(lockers
-        .filter_map(|locker| of_keeper(locker, peer))
-        .chain(rentals.map(of_client))
-        .chain(has_chain.then(|| TOWER.to_owned()))
-        .collect())
-}
-
-/// A warning if the owner's files cannot be read without these members.
-pub async fn of_removal(context: &Context, devices: &[PeerId]) -> Option<String> {
-    let locker = context.client().call(GET_STORAGE, ()).await.ok()?.own?;
-    let health = locker.health?;
-    let lost = locker
-        .keepers
-        .iter()
-        .filter(|it| devices.contains(&it.peer));
-    let lost = lost.filter(|it| is_counted(it.state)).count() as u32;
-    (lost > 0 && health.whole < health.needed + lost).then(|| {
-        "warning: your stored files are NOT READABLE without that device. While it is a member, \
-         add keepers with `storage with`, or save a copy with `storage export`; after its removal, \
-         only inviting it again brings them back"
-            .into()
-    })
-}
-
-/// A keeper counts as whole until a visit that was under way has ended.
-fn is_counted(state: KeeperState) -> bool {
-    matches!(state, KeeperState::Whole | KeeperState::Leaving)
-}
-
-/// `None` unless the peer keeps shards of this locker.
-fn of_keeper(locker: &Locker, peer: PeerId) -> Option<String> {
-    let keeper = locker.keepers.iter().find(|keeper| keeper.peer == peer)?;
-    let health = locker.health.as_ref()?;
-    let mut warning = if health.whole < health.needed + u32::from(is_counted(keeper.state)) {
-        format!(
-            "your files are NOT READABLE without this keeper, and it may delete them \
-             {GRACE_DAYS} days after its last payment: run `deny rm {peer}`, add keepers with \
-             `storage with` or save a copy with `storage export`, and deny it then"
-        )
-    } else {
-        "this peer keeps files of yours: the other keepers have enough to rebuild its part at a \
-         new one, and `storage status` shows whether one is found"
-            .into()
-    };
-    if locker.custodian != locker.writer {
-        warning += "; deny it on both the device that writes these files and their custodian";
+    let mut warnings = Vec::new();
+    for service in &context.services {
+        warnings.extend(service.denial_warnings(context, peer).await?);
     }
-    Some(warning)
+    if client.call(GET_STATUS, ()).await?.chain.is_some() {
+        warnings.push(TOWER.into());
+    }
+    Ok(warnings)
 }
 
-fn of_client(rental: &Rental) -> String {
-    let end = rental.kept_until.map_or_else(
-        || "you run `keep drop`".into(),
-        |time| format!("{} or later, and are then deleted", quantity::utc(time)),
-    );
-    format!(
-        "this peer can no longer read the {} that you keep for it: its files stay until {end}; if \
-         it has no other keeper, only `deny rm` lets it fetch them",
-        Size(rental.used)
-    )
+/// Prints what would follow from removing these members, even with `--quiet`.
+pub async fn warn_of_removal(context: &Context, devices: &[PeerId]) {
+    for service in &context.services {
+        if let Some(warning) = service.removal_warning(context, devices).await {
+            output::note(format!("warning: {warning}"));
+        }
+    }
 }

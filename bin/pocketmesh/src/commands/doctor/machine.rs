@@ -1,7 +1,6 @@
 //! Checks the data folder's permissions, the disk, and the shared cores and memory.
 
-use super::finding::Finding;
-use pocketmesh_cli::format::quantity;
+use pocketmesh_cli::{finding::Finding, format::quantity};
 use pocketmesh_home::{Home, Provide, Size, Storage, space::DiskSpace};
 use pocketmesh_types::limits::{DEFAULT_TASK_MEMORY_BYTES, TASK_MEMORY_BYTES_MAX};
 use pocketmesh_types::text::quoted;

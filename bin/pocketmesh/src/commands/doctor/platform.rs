@@ -1,6 +1,6 @@
 //! What the operating system denies to executors. On most desktops there is nothing to report.
 
-use super::finding::Finding;
+use pocketmesh_cli::finding::Finding;
 use pocketmesh_home::{Sandbox, SandboxExecutor};
 use pocketmesh_sandbox::platform::{Platform, has_address_space_for};
 use std::process::Command;

@@ -1,13 +1,12 @@
 //! Checks whether other devices can connect to this one.
 
-use super::finding::Finding;
 use crate::device::reach;
 use pocketmesh_api::{
     Status,
     mesh::{GET_MESH, Scope},
     reason::mesh::MEMBER_UNREACHED,
 };
-use pocketmesh_cli::context::Context;
+use pocketmesh_cli::{context::Context, finding::Finding};
 use pocketmesh_home::{Config, address::scope};
 use pocketmesh_types::Nat;
 

@@ -2,12 +2,12 @@
 //!
 //! It is made of numbers and of our own words, so it holds no secret, address or name.
 
-use super::finding::Verdict;
 use super::{platform, sandbox};
 use crate::commands::provide::rule;
 use pocketmesh_api::rules::CHECK_RULES;
 use pocketmesh_cli::{
     context::Context,
+    finding::Verdict,
     format::{local_time, table::Table, terminal::one_line},
     outcome::{Exit, Outcome},
     output,

@@ -1,10 +1,9 @@
 //! What the owner's rules allow right now.
 
-use super::finding::Finding;
 use crate::commands::provide::{ignored_settings, rule};
 use crate::device::reach::OFFLINE;
 use pocketmesh_api::{RuleCheck, rules::CHECK_RULES};
-use pocketmesh_cli::context::Context;
+use pocketmesh_cli::{context::Context, finding::Finding};
 use pocketmesh_home::Home;
 use pocketmesh_node::inspect_rules;
 use pocketmesh_types::mode::Mode;

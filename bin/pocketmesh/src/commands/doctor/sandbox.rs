@@ -1,11 +1,13 @@
 //! Checks that programs run here, how well they are sealed off, and how fast they compute.
 
-use super::finding::Finding;
 use super::{platform, seals};
 use pocketmesh_api::Builtin;
-use pocketmesh_cli::format::{
-    quantity::grouped,
-    spending::{TYPICAL_SECONDS, are_gifts},
+use pocketmesh_cli::{
+    finding::Finding,
+    format::{
+        quantity::grouped,
+        spending::{TYPICAL_SECONDS, are_gifts},
+    },
 };
 use pocketmesh_home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_io::spawn_blocking;

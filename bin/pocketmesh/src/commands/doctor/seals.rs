@@ -1,6 +1,6 @@
 //! What the kernel protects the system from if a program breaks out of its executor.
 
-use super::finding::Finding;
+use pocketmesh_cli::finding::Finding;
 use pocketmesh_sandbox::sealed::Seal;
 
 /// One kernel feature that seals an executor: what it does, what its absence means, and the remedy.

@@ -72,9 +72,7 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
             context.note(meaning);
         }
         let replaced = Vec::from_iter(invitation.replaces.iter().map(|it| it.peer));
-        if let Some(warning) = consequences::of_removal(context, &replaced).await {
-            output::note(warning);
-        }
+        consequences::warn_of_removal(context, &replaced).await;
         invitations.push(Handout {
             line: installer.as_ref().map(|it| it.line(&invitation.code)),
             invitation,

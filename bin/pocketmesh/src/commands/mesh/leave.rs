@@ -100,7 +100,7 @@ async fn obstacle(
 async fn set_aside(context: &Context, yes: bool) -> Result<Left, Error> {
     let home = context.home()?;
     let folder = home::place_after_leaving(&home);
-    context.note(consequences(&home));
+    context.note(consequences(context, &home));
     question::confirm("leave?", yes)?;
     let service = service::installed(context);
     if let Some(supervisor) = &service {
@@ -115,7 +115,7 @@ async fn set_aside(context: &Context, yes: bool) -> Result<Left, Error> {
     Ok(Left { folder, service })
 }
 
-fn consequences(home: &Home) -> String {
+fn consequences(context: &Context, home: &Home) -> String {
     let mut text = format!(
         "this device leaves `{}`. Its daemon, its jobs and its scheduled backups stop.\n  \
          keepers delete its backups in time: fetch what you need first.\n  \
@@ -124,13 +124,10 @@ fn consequences(home: &Home) -> String {
         home.config().network,
         home::place_after_leaving(home).display()
     );
-    if home
-        .config()
-        .table::<pocketmesh_node::Keep>()
-        .space
-        .is_some()
-    {
-        text += "\nwarning: others lose a copy of the files that it keeps: `keep leave` moves them first.";
+    for service in &context.services {
+        if let Some(warning) = service.leaving_warning(home) {
+            text += &format!("\nwarning: {warning}");
+        }
     }
     if MESH_KEY.path(home.dir()).exists() {
         text +=

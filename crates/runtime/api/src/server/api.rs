@@ -29,6 +29,7 @@ pub struct Api {
     declarations: Vec<Declaration>,
     in_status: Vec<Fields>,
     handlers: Local,
+    pub(super) gauges: Vec<Gauges>,
     pub(super) open_tunnel: Option<super::OpenTunnel>,
 }
 
@@ -101,6 +102,11 @@ impl Api {
         self.in_status.push(T::json_schema);
     }
 
+    /// Adds to the metrics. Each scrape calls `read` with all handlers.
+    pub fn add_gauges(&mut self, read: Gauges) {
+        self.gauges.push(read);
+    }
+
     /// Passes on the requests of the socket that name a custodian.
     pub fn forward(&mut self, open: super::OpenTunnel) {
         self.open_tunnel = Some(open);
@@ -125,6 +131,14 @@ impl Api {
             .with_state(self.handlers)
     }
 }
+
+/// A metric of a service: its name without `pocketmesh_`, its help, and its value.
+pub enum Gauge {
+    Amount(&'static str, &'static str, u64),
+    Signed(&'static str, &'static str, i64),
+}
+
+pub(super) type Gauges = fn(Local) -> BoxFuture<'static, Vec<Gauge>>;
 
 /// An `async fn(&S, I) -> Answer<O>`. A bound with `Fn` cannot say that the future borrows the
 /// state, and one with `AsyncFn` cannot say that it is `Send`.

@@ -3,11 +3,8 @@
 //! Each scrape reads them from the status and the wallet. So they agree with the command line, and
 //! cost nothing while nobody asks. No label names a peer or a job, so the series stay few.
 
-use super::{Api, Local, Operation};
-use crate::backup::{Backup, LIST_BACKUPS};
+use super::{Api, Gauge, Local, Operation, api::Gauges};
 use crate::endpoint::{Endpoint, Output};
-use crate::keeping::{GET_KEEPING, Keeping};
-use crate::storage::{GET_STORAGE, Lockers};
 use crate::{Answer, Failure, Status, Wallet, status::GET_STATUS, wallet::GET_WALLET};
 use axum::{
     http::{HeaderMap, header},
@@ -32,21 +29,26 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 const GET_METRICS: Endpoint<(), Metrics> = Endpoint::get(PATH, "Get metrics for Prometheus");
 
 pub(super) fn register(api: &mut Api) {
-    let daemon = Arc::new(api.local());
-    api.on(GET_METRICS, &daemon, scrape);
+    let sources = Arc::new((api.local(), api.gauges.clone()));
+    api.on(GET_METRICS, &sources, scrape);
 }
 
-async fn scrape(daemon: &Local, (): ()) -> Answer<Metrics> {
+async fn scrape((daemon, of_services): &(Local, Vec<Gauges>), (): ()) -> Answer<Metrics> {
     let status = daemon.call(GET_STATUS, ()).await?;
     let mut metrics = Metrics(Registry::with_prefix("pocketmesh"));
     metrics.daemon(&status);
     metrics.work(&status);
     metrics.credit(&daemon.call(GET_WALLET, ()).await?);
-    // Damaged storage must not hide the other figures.
-    let lockers = daemon.call(GET_STORAGE, ()).await.unwrap_or_default();
-    let keeping = daemon.call(GET_KEEPING, ()).await.unwrap_or_default();
-    metrics.storage(&lockers, &keeping);
-    metrics.backups(&daemon.call(LIST_BACKUPS, ()).await.unwrap_or_default());
+    for read in of_services {
+        for gauge in read(daemon.clone()).await {
+            match gauge {
+                Gauge::Amount(name, help, value) => metrics.gauge(name, help, value),
+                Gauge::Signed(name, help, value) => {
+                    metrics.0.register(name, help, ConstGauge::new(value))
+                }
+            }
+        }
+    }
     Ok(metrics)
 }
 
@@ -143,71 +145,6 @@ impl Metrics {
             .register("service_units", "Units of a service that were paid", units);
         self.0
             .register("service_credits", "What was paid for a service", credits);
-    }
-
-    fn storage(&mut self, lockers: &Lockers, keeping: &Keeping) {
-        if keeping.space > 0 || keeping.used > 0 {
-            self.gauge(
-                "keep_space_bytes",
-                "Space for the data of others",
-                keeping.space,
-            );
-            self.gauge("keep_used_bytes", "Data kept for others", keeping.used);
-            self.gauge(
-                "keep_lockers",
-                "Lockers kept for others",
-                keeping.rentals.len() as u64,
-            );
-        }
-        if let Some(own) = &lockers.own {
-            self.gauge("locker_files", "Stored files", own.files);
-            self.gauge("locker_bytes", "Length of all stored files", own.bytes);
-            self.gauge(
-                "locker_waiting_bytes",
-                "Not at the keepers yet",
-                own.waiting_bytes,
-            );
-        }
-        let healths = || {
-            lockers
-                .own
-                .iter()
-                .chain(&lockers.in_custody)
-                .filter_map(|it| it.health)
-        };
-        if let Some(spare) = healths()
-            .map(|it| i64::from(it.whole) - i64::from(it.needed))
-            .min()
-        {
-            self.0.register(
-                "locker_spare_keepers",
-                "Keepers that may still be lost",
-                ConstGauge::new(spare),
-            );
-        }
-        if let Some(until) = healths().filter_map(|it| it.kept_until).min() {
-            self.gauge(
-                "locker_kept_until_seconds",
-                "When unpaid data goes",
-                until.0 / 1000,
-            );
-        }
-    }
-
-    fn backups(&mut self, backups: &[Backup]) {
-        let Some(oldest) = backups.iter().map(|it| it.stored.unwrap_or_default()).min() else {
-            return;
-        };
-        let overdue = backups.iter().filter(|it| it.is_overdue).count();
-        let at_risk = backups.iter().filter(|it| it.is_at_risk).count();
-        self.gauge("backups", "Scheduled backups", backups.len() as u64);
-        self.gauge("backups_overdue", "Backups that are late", overdue as u64);
-        self.gauge("backups_at_risk", "Backups with trouble", at_risk as u64);
-        self.gauge(
-            "backups_stored_seconds",
-            "The last success of the stalest backup",
-            oldest.0 / 1000,
-        );
     }
 
     fn gauge(&mut self, name: &str, help: &str, value: impl Into<u64>) {

@@ -3,8 +3,8 @@
 
 use crate::paths::Kind;
 use md5::{Digest, Md5};
-use pocketmesh_api::storage::{RESUMABLE_BYTES, StoredFile};
 use pocketmesh_storage::ZERO_PART_ETAG;
+use pocketmesh_storage_api::storage::{RESUMABLE_BYTES, StoredFile};
 use rustix::fs::{FileType, SeekFrom};
 use std::{
     fs::{self, File, Metadata},

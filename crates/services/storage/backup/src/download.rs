@@ -2,10 +2,9 @@
 
 use crate::{FileError, Result, Store, listing::View};
 use futures::TryStreamExt;
-use pocketmesh_api::{
-    Chunk, Chunks, Client, ClientError, Code,
-    storage::{ExportedBlock, GET_EXPORTED, GetStored, ReadStored, StorageTransfers, StoredFile},
-    transfer::Wait,
+use pocketmesh_api::{Chunk, Chunks, Client, ClientError, Code, transfer::Wait};
+use pocketmesh_storage_api::storage::{
+    ExportedBlock, GET_EXPORTED, GetStored, ReadStored, StorageTransfers, StoredFile,
 };
 use std::{cell::Cell, time::Duration};
 use tokio::time::{Instant, sleep};

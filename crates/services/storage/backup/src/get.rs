@@ -20,8 +20,8 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use names::in_the_way;
 use part::Part;
-use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::blocking;
+use pocketmesh_storage_api::storage::StoredFile;
 use stamp::{Difference, Stamper};
 use std::{
     cell::{Cell, RefCell},

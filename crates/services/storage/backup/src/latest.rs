@@ -8,7 +8,7 @@ use crate::{
     listing::{self, Cursor, Found, View, covers},
     paths,
 };
-use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
+use pocketmesh_storage_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_types::UnixTime;
 use std::{
     cmp::Reverse,

@@ -4,7 +4,7 @@ use crate::{
     Error, Result, Store, Usage,
     paths::{Kind, folder, folders_of, typed},
 };
-use pocketmesh_api::{
+use pocketmesh_storage_api::{
     snapshot::Snapshot,
     storage::{ListStored, ROWS_MAX, StoredFile},
 };

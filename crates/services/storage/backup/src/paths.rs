@@ -1,8 +1,8 @@
 //! Stored paths: what a person means by one, and how names of this machine become one.
 
-use pocketmesh_api::storage::StoredFile;
 pub(crate) use pocketmesh_storage::snapshots::LOG_SUFFIXES;
 pub use pocketmesh_storage::snapshots::folders_of;
+use pocketmesh_storage_api::storage::StoredFile;
 use pocketmesh_types::text::count;
 use rustix::fs::FileType;
 use std::{

@@ -32,13 +32,13 @@ use crate::{
 };
 use item::{Item, State};
 use plan::Plan;
-use pocketmesh_api::{
-    ClientError,
+use pocketmesh_api::ClientError;
+use pocketmesh_inputs::patterns::Patterns;
+use pocketmesh_io::blocking;
+use pocketmesh_storage_api::{
     snapshot::{RecordSnapshot, Snapshot, SnapshotSource, SnapshotView},
     storage::RESUMABLE_BYTES,
 };
-use pocketmesh_inputs::patterns::Patterns;
-use pocketmesh_io::blocking;
 use pocketmesh_types::text::count;
 use seen::Seen;
 use send::Sender;

@@ -1,6 +1,6 @@
 //! What a command tells its caller, be that a person, a script or the daemon.
 
-use pocketmesh_api::snapshot::Snapshot;
+use pocketmesh_storage_api::snapshot::Snapshot;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ mod version_1;
 use crate::{Keep, Settings};
 use pocketmesh_types::UnixTime;
 use serde::{Deserialize, Serialize};
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 /// One `storage backup` that the daemon repeats. Each stored path has at most one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use crate::{
     listing::{self, View, covers},
     paths,
 };
-use pocketmesh_api::snapshot::{Snapshot, SnapshotSource};
+use pocketmesh_storage_api::snapshot::{Snapshot, SnapshotSource};
 use pocketmesh_types::{PeerId, UnixTime};
 use std::{cmp::Reverse, path::Path};
 

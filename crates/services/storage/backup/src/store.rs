@@ -1,9 +1,8 @@
 //! The requests that a command sends to the daemon.
 
 use async_trait::async_trait;
-use pocketmesh_api::{
-    Chunks, Client,
-    client::Reply,
+use pocketmesh_api::{Chunks, Client, client::Reply};
+use pocketmesh_storage_api::{
     snapshot::{self, Baseline, Snapshot, SnapshotSource},
     storage::{self, ListStored, PutStored, ReadStored, StorageTransfers, StoredFile},
 };

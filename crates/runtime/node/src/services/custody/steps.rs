@@ -18,7 +18,7 @@ use pocketmesh_host::answers::on_disk;
 use pocketmesh_io::{
     OnDamage, StateFile,
     atomic_file::{self, Access, PendingFile},
-    now, spawn, spawn_blocking,
+    now, spawn, spawn_blocking, this_binary,
 };
 use pocketmesh_local::sandbox::this_binary;
 use pocketmesh_types::{JobId, Output, PeerId, tree};

@@ -4,7 +4,7 @@
 //! A person has other numbers on a new device, and a snapshot does not say who has made it. So the
 //! user and the group that most of the files have stand for the person who fetches them.
 
-use pocketmesh_api::storage::StoredFile;
+use pocketmesh_storage_api::storage::StoredFile;
 use std::collections::BTreeMap;
 
 /// The numbers of a user and a group.
@@ -72,7 +72,7 @@ impl Owners {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_api::storage::FileAttributes;
+    use pocketmesh_storage_api::storage::FileAttributes;
 
     const ANA: Owner = (1000, 1000);
     const ANA_LATER: Owner = (1001, 1001);

@@ -9,8 +9,8 @@ use crate::{
     download::Download,
     paths::{self, Kind},
 };
-use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::{blocking, files::unless_absent};
+use pocketmesh_storage_api::storage::StoredFile;
 use pocketmesh_types::Hash;
 use std::{
     cell::Cell,

@@ -10,7 +10,7 @@ use crate::{
     attributes::{self, ACL},
     paths::Kind,
 };
-use pocketmesh_api::storage::StoredFile;
+use pocketmesh_storage_api::storage::StoredFile;
 use pocketmesh_types::text::count;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::{
@@ -181,7 +181,7 @@ pub fn set_time(place: &Path, file: &StoredFile) -> io::Result<()> {
 #[cfg(target_os = "linux")]
 mod tests {
     use super::*;
-    use pocketmesh_api::storage::FileAttributes;
+    use pocketmesh_storage_api::storage::FileAttributes;
 
     /// The report and the mode, if the target refuses the value of this attribute.
     fn stamp_with(name: &str) -> (Report, u32) {

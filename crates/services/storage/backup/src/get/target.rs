@@ -10,7 +10,7 @@ use crate::{
     paths::{self, Kind},
     put::Root,
 };
-use pocketmesh_api::storage::StoredFile;
+use pocketmesh_storage_api::storage::StoredFile;
 use std::{
     cell::RefCell,
     collections::HashSet,

@@ -15,7 +15,7 @@ use crate::{
     contents::Stat,
     paths::{self, Kind},
 };
-use pocketmesh_api::storage::RESUMABLE_BYTES;
+use pocketmesh_storage_api::storage::RESUMABLE_BYTES;
 use std::{cmp::Ordering, collections::BTreeSet};
 
 /// Some folders never rest.

@@ -6,16 +6,10 @@ use super::{
     item::State,
     options::Mode,
     reader::Reader,
-    rest,
     send::Sender,
     sqlite::{self, Attempt, Duplicate},
-    tree::Tree,
 };
-use crate::{
-    Error, FileError, Result,
-    contents::remaining_rest,
-    paths::{self, LOG_SUFFIXES},
-};
+use crate::{Error, FileError, Result, contents::remaining_rest, paths::LOG_SUFFIXES};
 use pocketmesh_io::blocking;
 use std::{io, mem, path::Path, time::Duration};
 use tokio::time::sleep;

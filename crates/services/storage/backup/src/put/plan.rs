@@ -13,8 +13,8 @@ use crate::{
     listing::{Cursor, View},
     paths,
 };
-use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_io::blocking;
+use pocketmesh_storage_api::{snapshot::Snapshot, storage::StoredFile};
 use std::{collections::HashSet, iter, mem};
 
 /// Handing each small file to another thread would cost more than reading it.

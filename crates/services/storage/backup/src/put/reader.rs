@@ -5,8 +5,9 @@ use crate::{
     paths::Kind,
 };
 use futures::{StreamExt, stream};
-use pocketmesh_api::{Chunks, storage::RESUMABLE_BYTES};
+use pocketmesh_api::Chunks;
 use pocketmesh_io::blocking;
+use pocketmesh_storage_api::storage::RESUMABLE_BYTES;
 use rustix::fs::{Mode, OFlags};
 use std::{
     fs::{self, File},

@@ -3,7 +3,7 @@
 use super::item::{Item, State};
 use crate::{Result, Store, store::push_line};
 use futures::{StreamExt, stream};
-use pocketmesh_api::{
+use pocketmesh_storage_api::{
     snapshot::{RecordSnapshot, Snapshot},
     storage::{FileAttributes, ROWS_MAX, StoredFile},
 };

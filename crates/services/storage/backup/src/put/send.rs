@@ -19,8 +19,8 @@ use crate::{
     store::push_line,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use pocketmesh_api::storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX};
 use pocketmesh_io::blocking;
+use pocketmesh_storage_api::storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX};
 use std::{
     collections::BTreeSet,
     fs, io, mem,

@@ -3,7 +3,7 @@
 //! SQLite's locks belong to the process, which loses them when it closes any descriptor of the
 //! file. So nothing else in a run may touch a database while it is copied.
 
-use super::{reader::Reader, rest};
+use super::reader::Reader;
 use crate::{
     contents::{Stat, remaining_rest},
     paths,

@@ -4,20 +4,9 @@ use super::{
     item::{Item, Root, State},
     walk::{Walk, Walker},
 };
-use crate::{
-    Error, Result,
-    attributes::Extended,
-    contents::Stat,
-    paths::{self, Kind},
-};
+use crate::{Error, Result, contents::Stat, paths};
 use pocketmesh_io::blocking;
-use std::{
-    collections::BTreeSet,
-    io,
-    ops::Range,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
 pub struct Tree {
     pub root: Root,

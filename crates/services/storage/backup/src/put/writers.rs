@@ -4,7 +4,6 @@
 //! inodes, because a memory map may name another device than its file does. A mistake makes a run
 //! watch a file in vain.
 
-use super::rest;
 use crate::contents::{Stat, remaining_rest};
 use pocketmesh_io::procfs;
 use std::{

@@ -10,13 +10,13 @@ use super::{body::Body, failure, files, snapshots};
 use crate::paths::{self, Kind};
 use futures::{StreamExt, TryStreamExt, stream};
 use header::BLOCK_BYTES;
-use pocketmesh_api::{
-    Answer, Chunk, Chunks, Code, Failure,
+use pocketmesh_api::{Answer, Chunk, Chunks, Code, Failure};
+use pocketmesh_io::blocking;
+use pocketmesh_storage::{Error, Locker};
+use pocketmesh_storage_api::{
     snapshot::GetArchive,
     storage::{GetStored, ListStored, ROWS_MAX, ReadStored, StoredFile},
 };
-use pocketmesh_io::blocking;
-use pocketmesh_storage::{Error, Locker};
 use std::{collections::HashSet, io, sync::Arc, vec};
 
 const PIECE_BYTES_MAX: u64 = 256 << 10;

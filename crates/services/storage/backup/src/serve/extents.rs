@@ -1,7 +1,7 @@
 //! Tells from the place of a file's bytes whether it is lost.
 
-use pocketmesh_api::storage::StoredFile;
 use pocketmesh_storage::Extent;
+use pocketmesh_storage_api::storage::StoredFile;
 use std::collections::HashSet;
 
 pub(super) type LostPacks = HashSet<u64>;

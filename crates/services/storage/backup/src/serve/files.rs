@@ -5,15 +5,13 @@ use super::{
     failure, path_of, snapshots,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use pocketmesh_api::{
-    Answer, Chunks, Failure,
-    storage::{GetStored, ListStored, ROWS_MAX, ReadStored, StoredFile},
-};
+use pocketmesh_api::{Answer, Chunks, Failure};
 use pocketmesh_io::blocking;
 use pocketmesh_storage::{
     Entry, Error, Extent, File, Index, Listed, Locker, Query, SOURCE, View, check_path,
 };
-use std::{collections::HashSet, io, sync::Arc};
+use pocketmesh_storage_api::storage::{GetStored, ListStored, ROWS_MAX, ReadStored, StoredFile};
+use std::{io, sync::Arc};
 
 fn row(
     File {

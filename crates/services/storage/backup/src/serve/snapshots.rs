@@ -5,20 +5,20 @@ use super::{
     extents::{LostPacks, with_extents},
     failure,
 };
-use pocketmesh_api::{
-    Answer, Chunks, Failure,
-    snapshot::{
-        self as api, Baseline, CompareSnapshots, PruneSnapshots, RecordSnapshot, SnapshotChange,
-        SnapshotDifference, SnapshotSource, SnapshotView,
-    },
-    storage::{FileAttributes, ListStored, ROWS_MAX, StoredFile},
-};
+use pocketmesh_api::{Answer, Chunks, Failure};
 use pocketmesh_io::blocking;
 use pocketmesh_storage::{
     Index, Locker,
     snapshots::{
         self, Attributes, Contents, Difference, Item, Keep, Recording, Row, Run, Snapshot, Source,
     },
+};
+use pocketmesh_storage_api::{
+    snapshot::{
+        self as api, Baseline, CompareSnapshots, PruneSnapshots, RecordSnapshot, SnapshotChange,
+        SnapshotDifference, SnapshotSource, SnapshotView,
+    },
+    storage::{FileAttributes, ListStored, ROWS_MAX, StoredFile},
 };
 use pocketmesh_types::{UnixTime, limits, text::excerpt};
 use std::{collections::HashSet, sync::Arc};

@@ -1,14 +1,12 @@
 //! Takes the files that a command sends.
 
 use super::{body::Body, extents::with_extents, failure, path_of};
-use pocketmesh_api::{
-    Answer, Chunks, Failure,
-    storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX},
-};
+use pocketmesh_api::{Answer, Chunks, Failure};
 use pocketmesh_storage::{
     Bulk, Entry, Layout, Locker, PART_BYTES, SOURCE, Upload,
     snapshots::{ASIDE, staging},
 };
+use pocketmesh_storage_api::storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX};
 use pocketmesh_types::limits;
 use std::sync::Arc;
 

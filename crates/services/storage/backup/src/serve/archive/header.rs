@@ -3,7 +3,7 @@
 //! `tar::Builder` would rewrite the targets of links, and refuse some long names that are not UTF-8.
 
 use crate::paths::Kind;
-use pocketmesh_api::storage::StoredFile;
+use pocketmesh_storage_api::storage::StoredFile;
 use std::{os::unix::ffi::OsStrExt, path::Path};
 use tar::{EntryType, Header};
 

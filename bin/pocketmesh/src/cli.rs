@@ -15,7 +15,6 @@ mod help;
 pub mod hints;
 mod job;
 mod mesh;
-mod model;
 mod native;
 mod provide;
 mod services;
@@ -35,7 +34,6 @@ pub use fleet::Fleet;
 pub use grants::{Custody, Extras, GrantsCommand};
 pub use job::{Attempts, Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
-pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
 pub use native::Native;
 use pocketmesh_cli::args::{Daemon, Global, Grantees, path};
 use pocketmesh_home::Profile;
@@ -136,12 +134,6 @@ pub enum Command {
         /// Only print the login link; safer on a machine that you share with other users
         #[arg(long)]
         no_browser: bool,
-    },
-    /// Show the base URL and the API key for OpenAI-compatible clients
-    Api {
-        /// Show the port and the key that open only the models, also for Ollama's clients
-        #[arg(long)]
-        models: bool,
     },
     /// Choose when this device works for others
     #[command(subcommand)]
@@ -247,49 +239,6 @@ pub enum Command {
     /// List, watch and stop jobs, and fetch their results
     #[command(subcommand)]
     Job(Job),
-    /// Add, share, list and remove AI models
-    #[command(subcommand)]
-    Model(Model),
-    /// Talk to a language model
-    ///
-    /// A worker that computes an answer can read the whole conversation. --fleet-only keeps it on
-    /// your own devices.
-    Chat(Chat),
-    /// Answer many prompts with a language model
-    ///
-    /// Each line of the input is a request in JSON, such as {"prompt": "Hello", "max_tokens": 50}.
-    /// Further keys are messages, chat, think, temperature, top_p, top_k, min_p, seed, stop,
-    /// frequency_penalty, presence_penalty, logprobs, schema, count and id. Such an object after
-    /// `--` holds for all lines.
-    ///
-    /// The result has a line of JSON for each token and each answer. With
-    /// -o DIR, the answers alone are in DIR/answers.jsonl. Blank lines get no answer. If a request
-    /// fails, the exit code is 3.
-    Generate(Generate),
-    /// Compute embeddings of texts, for search and clustering
-    ///
-    /// Each line of the input that is not blank is a text. The result has a row of little-endian
-    /// 32-bit floats for each, and `-o FILE.npy` saves them for numpy. On a terminal, and for texts
-    /// on the command line, it has lines of JSON. With `-- --json`, the input has JSON strings too.
-    /// If a text is cut to fit the model, the exit code is 3.
-    Embed(Infer),
-    /// Score how well texts answer a query
-    ///
-    /// Each line of the input that is not blank is a text. The result has a line of JSON for each,
-    /// in the same order, with a score from 0 to 1. If a text is cut, the exit code is 3.
-    Rerank {
-        /// The question, or the words of a search
-        query: String,
-        #[command(flatten)]
-        texts: Infer,
-    },
-    /// Classify images
-    ///
-    /// Each file of the input is a PNG or JPEG of up to 24 megapixels. The result has a line of
-    /// JSON for each, in the same order, with its name if there are several; with -o DIR, in
-    /// DIR/answers.jsonl. `-- --top N` sets the number of classes. If a file is no such picture,
-    /// the exit code is 3.
-    Classify(Infer),
     #[command(flatten)]
     OfService(services::OfService),
     /// Show what this device gave and earned by day, and what its credit buys

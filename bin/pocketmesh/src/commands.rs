@@ -5,14 +5,12 @@
 //! `tidy` checks both.
 
 mod admission;
-mod api;
 mod backup;
 mod bench;
 mod blob;
 mod bootstrap;
 #[cfg(feature = "chain")]
 mod chain;
-mod chat;
 mod config;
 mod custody;
 mod daemon;
@@ -24,12 +22,10 @@ mod explain;
 mod fleet;
 mod grants;
 mod identity;
-mod infer;
 mod job;
 mod ledger;
 mod lend;
 mod mesh;
-mod model;
 mod native;
 mod open;
 mod peers;
@@ -50,7 +46,6 @@ mod wallet;
 use crate::cli::{Cli, Command, Key, Upgrade};
 use admission::Section;
 use clap::CommandFactory;
-use pocketmesh_api::ModelKind;
 use pocketmesh_cli::{
     context::Context,
     outcome::{Error, Exit, Outcome},
@@ -80,8 +75,6 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Provide(command) => provide::set(&context, command).await,
         Command::Open { no_browser } => open::run(&context, no_browser).await,
         Command::Grants { command } => grants::dispatch(&context, command).await,
-        Command::Api { models: false } => api::run(&context).await,
-        Command::Api { models: true } => api::of_models(&context).await,
         Command::Config(command) => config::dispatch(&context, command).await,
         Command::Key(Key::Export { file }) => identity::export(&context, &file),
         Command::Key(Key::Import { file }) => identity::import(&context, &file),
@@ -107,16 +100,6 @@ pub async fn dispatch(cli: Cli) -> Outcome {
             machine_code,
         } => programs::run(&context, compile, machine_code).await,
         Command::Job(command) => job::dispatch(&context, command).await,
-        Command::Model(command) => model::dispatch(&context, command).await,
-        Command::Chat(args) => chat::run(&context, args).await,
-        Command::Generate(args) => {
-            infer::run(&context, ModelKind::Generate, args.into(), None).await
-        }
-        Command::Embed(args) => infer::run(&context, ModelKind::Embed, args, None).await,
-        Command::Rerank { query, texts } => {
-            infer::run(&context, ModelKind::Rerank, texts, Some(query)).await
-        }
-        Command::Classify(args) => infer::run(&context, ModelKind::Classify, args, None).await,
         Command::OfService(command) => command.run(&context).await,
         Command::Earnings => earnings::show(&context).await,
         Command::Blob(command) => blob::dispatch(&context, command).await,

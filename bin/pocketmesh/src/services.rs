@@ -45,7 +45,8 @@ pub const ALL: &[Listed] = &[
     always::<Relay>(),
     always::<Custody>(),
     always::<pocketmesh_node::chain::Chain>(),
-    always::<pocketmesh_node::Sharing>(),
+    optional!("models": pocketmesh_models_service, ["batches", "sharing"], [],
+        ["model", "chat", "generate", "embed", "rerank", "classify", "api"]),
 ];
 
 /// The services of this build, for its daemon.

@@ -10,6 +10,8 @@ mod interface;
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod made;
 mod mesh;
+#[path = "../../../crates/services/models/service/tests/processes/mod.rs"]
+mod models;
 #[path = "../../../crates/runtime/sandbox/tests/preview1/mod.rs"]
 mod preview1;
 #[path = "../../../.ci/skip.rs"]

@@ -4,8 +4,9 @@
 use crate::program::typed;
 use crate::rig::{Killed, Testnet, command, guest};
 use pocketmesh_models::made;
-use pocketmesh_node::proofs::{READ_BYTES_MAX, TaskReceipt};
+use pocketmesh_node::proofs::READ_BYTES_MAX;
 use pocketmesh_types::{BlobId, Output};
+use pocketmesh_wire::task_receipt::TaskReceipt;
 use serde_json::Value;
 use std::{fs, time::Instant};
 

@@ -1,6 +1,6 @@
 //! Who sends a large file to the worker of a job. specs/protocol/sources.md.
 
-use super::models::{CHAT, LARGE_BYTES, add_large};
+use crate::models::mesh::{CHAT, LARGE_BYTES, add_large};
 use crate::program::assert_contains;
 use crate::rig::Testnet;
 

@@ -30,6 +30,7 @@ pub mod scan;
 pub mod sign;
 mod signed;
 pub mod statement;
+pub mod task_receipt;
 
 pub use envelope::{Envelope, OpenError, Unverified, Verified};
 pub use message::{Kind, Message};

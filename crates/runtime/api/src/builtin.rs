@@ -16,6 +16,9 @@ use std::sync::{LazyLock, OnceLock};
 pub const LIST_PROGRAMS: Endpoint<(), Vec<BuiltinProgram>> =
     Endpoint::get("/v1/programs", "List the built-in programs");
 
+/// The name under which the programs for models find theirs in `/in`.
+pub const MODEL_PATH: &str = "model";
+
 /// A program that a job may name without an upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BuiltinProgram {

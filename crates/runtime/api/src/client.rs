@@ -10,7 +10,7 @@ pub(crate) use transport::json;
 pub use transport::{ANSWER_BYTES_MAX, LineReader, decode};
 
 use crate::endpoint::{ClientInput, ClientOutput, Endpoint, Raw};
-use crate::{Blob, Failure, Model, ModelKind, blob::PUT_BLOB, model::LIST_MODELS};
+use crate::{Blob, Failure, blob::PUT_BLOB};
 use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_types::PeerId;
 use std::fs::File;
@@ -128,10 +128,5 @@ impl Client {
     pub async fn put_file(&self, file: &File) -> Reply<Blob> {
         let request = Outgoing::new(PUT_BLOB);
         json(self.send(request, Some(file)).await?).await
-    }
-
-    /// Finds one model, as [`Model::find`] does.
-    pub async fn model(&self, name: &str, kind: Option<ModelKind>) -> Reply<Model> {
-        Ok(Model::find(&self.call(LIST_MODELS, ()).await?, name, kind)?.clone())
     }
 }

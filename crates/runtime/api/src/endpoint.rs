@@ -4,7 +4,9 @@
 mod input;
 mod output;
 
-pub use input::{ClientInput, Input, Job, Json, Parameter, Path, Query, Unparsed, Upload};
+pub use input::{
+    ClientInput, Input, Job, Json, Parameter, Path, Query, UNPARSED_BYTES_MAX, Unparsed, Upload,
+};
 pub use output::{ClientOutput, EVENTS, Items, Lines, Output, Raw};
 
 use axum::http::Method;

@@ -14,7 +14,6 @@ pub mod mesh;
 pub mod neighbour;
 pub mod offer;
 pub mod relay;
-pub mod sharing;
 pub mod trust;
 
 use crate::Finding;

@@ -89,6 +89,11 @@ pub trait Commands: Sync {
         None
     }
 
+    /// The file with the receipt of a task that it had run outside the daemon's jobs.
+    async fn task_receipt(&self, _context: &Context, _job: &str, _task: u64) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Says what a setting for the whole device means for the service, if the owner may not expect it.
     fn warn_of_settings(&self, _context: &Context, _home: &Home) {}
 

@@ -54,7 +54,6 @@ pub const ALL_OF_CORE: &[Entry] = &[
     MODELS,
     CLAIMS,
     PROOFS,
-    BATCHES,
     NATIVE,
     GRANTS,
     KNOWN_MEMBERS,
@@ -274,7 +273,7 @@ pub const MODELS: Entry = Entry {
     restore: Restore::Replaced,
     checks: &[Check {
         files: "models.json",
-        read: read_json::<Vec<pocketmesh_api::Model>>,
+        read: read_json::<Vec<pocketmesh_models_api::Model>>,
         remedy: "remove it, and add your models again",
     }],
 };
@@ -293,16 +292,6 @@ pub const PROOFS: Entry = Entry {
     name: "proofs/",
     contents: "proofs of fraud",
     bound: "512 MiB ([proofs](proofs.md))",
-    quota: Quota::Shared,
-    backup: Backup::Copied,
-    restore: Restore::Replaced,
-    checks: &[],
-};
-
-pub const BATCHES: Entry = Entry {
-    name: "batches/",
-    contents: "files and batches of the OpenAI-compatible API",
-    bound: "§6, and 1 GiB",
     quota: Quota::Shared,
     backup: Backup::Copied,
     restore: Restore::Replaced,

@@ -303,11 +303,6 @@ impl Home {
         layout::RESULTS.path(&self.dir)
     }
 
-    /// The files and batches of the OpenAI-compatible API.
-    pub fn documents(&self) -> PathBuf {
-        layout::BATCHES.path(&self.dir)
-    }
-
     /// The list of named models.
     pub fn models(&self) -> PathBuf {
         layout::MODELS.path(&self.dir)

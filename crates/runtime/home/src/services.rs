@@ -15,6 +15,7 @@ pub struct ServiceData {
     pub name: &'static str,
     /// Quota, backup, restore and `doctor` go by them.
     pub entries: &'static [Entry],
+    pub documents: Option<Documents>,
     pub tables: &'static [Table],
     /// The commented defaults of the tables. They are part of a new `config.toml`, and its manual.
     pub manual: &'static str,
@@ -32,6 +33,7 @@ impl ServiceData {
         Self {
             name,
             entries,
+            documents: None,
             tables: &[],
             manual: "",
             on_change: |_, _| Ok(()),
@@ -39,6 +41,14 @@ impl ServiceData {
             invitation: |_| None,
         }
     }
+}
+
+/// Files that the daemon removes at the age `storage.keep_results`.
+#[derive(Clone, Copy)]
+pub struct Documents {
+    pub folder: Entry,
+    /// Whether the service gives its files such a name.
+    pub is_own: fn(&str) -> bool,
 }
 
 /// What happens to a data folder as a whole.
@@ -85,6 +95,11 @@ pub fn register(built: Vec<ServiceData>, missing: Vec<Missing>) {
 /// The services of this build.
 pub fn all() -> &'static [ServiceData] {
     SERVICES.get().map_or(&[], |(built, _)| built)
+}
+
+/// The documents of all services.
+pub fn documents() -> impl Iterator<Item = Documents> {
+    all().iter().filter_map(|service| service.documents)
 }
 
 pub(crate) fn missing() -> &'static [Missing] {

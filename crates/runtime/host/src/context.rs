@@ -1,13 +1,17 @@
 //! All that a service has of the daemon: its own paths, admitted peers, and the event loop.
 
-use crate::{admission::Gate, directory::Directory, event_loop::EventLoop};
+use crate::{admission::Gate, directory::Directory, event_loop::EventLoop, runner::Runner};
 use parking_lot::Mutex;
 use pocketmesh_home::{BlobReader, Config, Home, layout::Entry};
 use pocketmesh_io::Words;
 use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::Key;
-use std::{io, path::PathBuf, sync::Arc};
+use std::{
+    io,
+    path::PathBuf,
+    sync::{Arc, Weak},
+};
 
 /// The parts of the daemon from which the contexts of all services are made.
 #[derive(Clone)]
@@ -17,6 +21,7 @@ pub struct Shared {
     pub gate: Gate,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
+    pub runner: Arc<dyn Runner>,
 }
 
 /// The daemon, as one service sees it.
@@ -27,6 +32,8 @@ pub struct Context {
     pub directory: Arc<Directory>,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
+    /// A context may outlive its daemon, and the runner would keep the index open.
+    runner: Weak<dyn Runner>,
     home: Arc<Mutex<Home>>,
     entries: &'static [Entry],
 }
@@ -39,6 +46,7 @@ impl Context {
             directory: Arc::new(directory),
             key: shared.key,
             event_loop: shared.event_loop,
+            runner: Arc::downgrade(&shared.runner),
             home: shared.home,
             entries,
         }
@@ -47,6 +55,14 @@ impl Context {
     /// The id of this device.
     pub fn me(&self) -> PeerId {
         self.network.peer_id()
+    }
+
+    /// The daemon cannot restart while anything holds the result.
+    ///
+    /// # Panics
+    /// It may if the service asks after its start.
+    pub fn runner(&self) -> Arc<dyn Runner> {
+        self.runner.upgrade().expect("the service is starting")
     }
 
     /// Where an entry is on disk.

@@ -6,7 +6,6 @@ mod blobs;
 mod budget;
 mod config;
 mod damage;
-mod documents;
 mod files;
 mod fleet;
 mod follower;
@@ -78,7 +77,6 @@ pub fn api(server: ControlServer, services: &Services) -> Api {
     why::register(&mut api, server);
     // Last, because their handlers call those above.
     services.register(&mut api, server.clone());
-    pocketmesh_openai::register(&mut api, Arc::new(documents::Folder(Arc::clone(server))));
     api
 }
 

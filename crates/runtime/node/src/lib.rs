@@ -48,13 +48,12 @@ mod statements;
 mod views;
 
 pub use compute::proofs;
-pub use control::{DEFAULT_CEILING, loopback};
+pub use control::DEFAULT_CEILING;
 pub use device::{inspect_rules, read_device_log, words::of_rule as pause_of};
 pub use disk::{network::open_in_network, set_aside::lost_journals, upgrade};
 pub use driver::LoopError;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::sharing::shares::ModelShares;
-pub use services::{chain, custody::Custody, relay::Relay, sharing::Sharing};
+pub use services::{chain, custody::Custody, relay::Relay};
 pub use views::{reasons, support, wallet};

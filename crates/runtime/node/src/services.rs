@@ -6,12 +6,8 @@ pub mod chain;
 pub mod custody;
 mod inbox;
 pub mod relay;
-pub mod sharing;
 
-use crate::{
-    blobs::{self, Exchange},
-    compute::direct::DirectRunner,
-};
+use crate::blobs::{self, Exchange};
 use chain::Plugin;
 use custody::Custody;
 use futures::{FutureExt, future::BoxFuture};
@@ -68,7 +64,6 @@ impl Services {
         services: &[Declaration],
         shared: Shared,
         blobs: Exchange,
-        runner: &DirectRunner,
         plugin: Option<&Arc<dyn Plugin>>,
     ) -> Self {
         // A service may dial before the protocol has heard of the list.
@@ -86,7 +81,6 @@ impl Services {
                 declaration,
                 inbox: Inbox::new(Arc::clone(&context.directory), declaration.streams),
                 service: match declaration.data.name {
-                    "models" => Box::new(sharing::Sharing::new(context, runner.clone())),
                     "chain" => Box::new(chain::Chain::new(context, plugin.cloned())),
                     _ => (declaration.start)(context),
                 },

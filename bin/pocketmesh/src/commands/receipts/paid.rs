@@ -15,9 +15,9 @@ use pocketmesh_cli::{
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};
-use pocketmesh_node::proofs::TaskReceipt;
 use pocketmesh_text::Limit;
 use pocketmesh_types::{Credits, JobId, PeerId};
+use pocketmesh_wire::task_receipt::TaskReceipt;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

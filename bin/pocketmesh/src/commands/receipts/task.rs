@@ -2,15 +2,14 @@
 
 use super::files;
 use crate::{cli::Replay, commands::exec::repeat};
-use futures::TryStreamExt;
-use pocketmesh_api::sharing::{AnswerOf, GET_ANSWER_RECEIPT};
 use pocketmesh_cli::{
     context::Context,
     format::terminal,
     outcome::{Error, Exit, Outcome},
     output,
 };
-use pocketmesh_node::proofs::TaskReceipt;
+use pocketmesh_node::proofs::task_receipt;
+use pocketmesh_wire::task_receipt::TaskReceipt;
 use serde_json::json;
 use std::path::Path;
 
@@ -19,23 +18,23 @@ pub async fn export(context: &Context, job: &str, number: u64, path: &Path) -> O
     let (task, outcome) = match repeat::download(context, job, number, None).await {
         Ok(found) => found,
         Err(error) => {
-            let receipt = of_shared_model(context, job, number).await.ok_or(error)?;
+            let receipt = of_service(context, job, number).await.ok_or(error)?;
             return files::export(context, receipt.job_id(), &receipt.encode(), path, "replay");
         }
     };
     let outcome =
         outcome.ok_or_else(|| Error::failed(format!("task {number} has no final result")))?;
-    let receipt = TaskReceipt::new(task, outcome).map_err(Error::failed)?;
+    let receipt = task_receipt::of(task, outcome).map_err(Error::failed)?;
     files::export(context, receipt.job_id(), &receipt.encode(), path, "replay")
 }
 
-async fn of_shared_model(context: &Context, job: &str, line: u64) -> Option<TaskReceipt> {
-    let answer = AnswerOf {
-        job: job.into(),
-        line,
-    };
-    let chunks = context.client().call(GET_ANSWER_RECEIPT, answer).await;
-    TaskReceipt::decode(&chunks.ok()?.map_ok(Vec::from).try_concat().await.ok()?)
+async fn of_service(context: &Context, job: &str, number: u64) -> Option<TaskReceipt> {
+    for service in &context.services {
+        if let Some(file) = service.task_receipt(context, job, number).await {
+            return TaskReceipt::decode(&file);
+        }
+    }
+    None
 }
 
 /// Runs the task of a receipt, and compares the outcomes.
@@ -48,7 +47,7 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
             args.file.display()
         ))
     })?;
-    let ran = receipt.replay(files::supplied(args)?, files::sandbox(args));
+    let ran = task_receipt::replay(&receipt, files::supplied(args)?, files::sandbox(args));
     let stated = receipt.outcome;
     let (verdict, exit, reason) = match &ran {
         Ok(ran) if ran.outcome == stated => (

@@ -1,7 +1,7 @@
 //! The services in `status` and `doctor`. The daemon says what is wrong with them.
 
-use pocketmesh_api::{Status, reason, sharing::LIST_SHARES};
-use pocketmesh_cli::{context::Context, format::quantity::count};
+use pocketmesh_api::{Status, reason};
+use pocketmesh_cli::context::Context;
 
 /// One line for each side of a service that is in use. Each begins with a newline.
 pub async fn lines(context: &Context) -> String {
@@ -9,21 +9,7 @@ pub async fn lines(context: &Context) -> String {
     for service in &context.services {
         text += &service.status_lines(context).await;
     }
-    text + &models(context).await.unwrap_or_default()
-}
-
-// Each of these is `None` for a failure too, which `problems` names.
-
-async fn models(context: &Context) -> Option<String> {
-    let shares = context.client().call(LIST_SHARES, ()).await.ok()?;
-    let lines = shares.iter().map(|share| {
-        let tokens = count(share.tokens, "token");
-        format!(
-            "\nshares     {} with {}; {tokens} since the start",
-            share.name, share.audience
-        )
-    });
-    Some(lines.collect())
+    text
 }
 
 /// The warnings about services. The lines about the chain have its own.

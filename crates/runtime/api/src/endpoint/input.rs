@@ -3,7 +3,7 @@
 
 use crate::client::{Outgoing, Reply};
 use crate::server::{BYTES, Binary, Incoming, JSON, Operation};
-use crate::{Answer, Chunks, Code, Failure, Local, job::LIST_JOBS, sharing::REQUEST_BYTES_MAX};
+use crate::{Answer, Chunks, Code, Failure, Local, job::LIST_JOBS};
 use axum::body::Body;
 use pocketmesh_types::{JobId, text::excerpt};
 use schemars::JsonSchema;
@@ -97,7 +97,10 @@ impl<T: Serialize + 'static> ClientInput for Json<T> {
     }
 }
 
-/// A JSON body that the handler parses itself, or passes on to a shared model.
+/// The longest [`Unparsed`] body, which has room for a few photos.
+pub const UNPARSED_BYTES_MAX: usize = 16 << 20;
+
+/// A JSON body that the handler parses itself, or passes on.
 pub struct Unparsed<T>(PhantomData<T>);
 
 impl<T: JsonSchema + 'static> Input for Unparsed<T> {
@@ -109,7 +112,7 @@ impl<T: JsonSchema + 'static> Input for Unparsed<T> {
 
     async fn read(request: &mut Incoming) -> Answer<String> {
         let advice = "send fewer or smaller pictures";
-        let bytes = request.whole(JSON, REQUEST_BYTES_MAX, advice).await?;
+        let bytes = request.whole(JSON, UNPARSED_BYTES_MAX, advice).await?;
         String::from_utf8(bytes).map_err(|error| Failure::malformed("request", error))
     }
 }

@@ -19,12 +19,6 @@ declare! {
     BLOB_LOST = "blob_lost":
         "the disk has lost a blob that you keep",
         "add its file again with `pocketmesh blob add`, or fetch it with `pocketmesh blob get`";
-    MODEL_LOST = "model_lost":
-        "the disk has lost the weights of a model",
-        "add it again with `pocketmesh model add FILE --name NAME`";
-    MODELS_DAMAGED = "models_damaged":
-        "the list of your models cannot be read",
-        "remove `models.json` from the data folder, add your models again, and restart the daemon";
     MODE_DAMAGED = "mode_damaged":
         "the saved mode is damaged, so this device starts paused",
         "choose a mode again, such as `pocketmesh provide auto`";

@@ -6,7 +6,6 @@ mod bounds;
 mod hostile;
 mod http;
 mod metrics;
-mod models;
 mod requests;
 mod rig;
 mod samples;

@@ -1,37 +1,40 @@
-//! Runs single tasks for a service on the daemon's executor, where models are loaded already.
+//! Runs single tasks for a service on the daemon's executor, where large files are loaded already.
 //! Nothing of them reaches the journal.
 
 use super::runs;
+use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_api::{Answer, Builtin, Code, Failure, Refusal, SubmitJob};
 use pocketmesh_blobs::Store;
-use pocketmesh_host::answers::{on_disk, stopping};
+use pocketmesh_host::{
+    EventLoop, View,
+    answers::{on_disk, stopping},
+    runner::{Ran, Runner, Task},
+};
 use pocketmesh_local::{job_of_one_task, task_of};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket};
-use pocketmesh_sharing::{Ran, Task, message::Execution};
 use pocketmesh_types::{JobId, JobSpec, Output, ProfileId, TaskInput, Tree, tree::File};
-use pocketmesh_wire::envelope;
+use pocketmesh_wire::{envelope, task_receipt::Execution};
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::sleep};
 
 /// A task starves if it gets less than a tenth of its share of one core for this long. *Guess*.
 const STARVING_FOR: Duration = Duration::from_secs(30);
 
-#[derive(Clone)]
 pub struct DirectRunner {
-    executor: Arc<dyn Executor>,
-    store: Store,
+    pub executor: Arc<dyn Executor>,
+    pub store: Store,
+    pub event_loop: EventLoop,
     /// Whether the work of others need not wait for the owner's programs.
-    dedicated: bool,
+    pub dedicated: bool,
 }
 
 /// What the owner gives to other devices just now.
-#[derive(Clone, Copy)]
-pub struct Allowance {
-    pub cores: NonZeroUsize,
+struct Allowance {
+    cores: NonZeroUsize,
     /// Of each core.
-    pub cpu_percent: u8,
-    pub has_own_jobs: bool,
+    cpu_percent: u8,
+    has_own_jobs: bool,
 }
 
 struct StopOnDrop(Ticket);
@@ -42,17 +45,15 @@ impl Drop for StopOnDrop {
     }
 }
 
-impl DirectRunner {
-    pub fn new(executor: &Arc<dyn Executor>, store: &Store, dedicated: bool) -> Self {
-        Self {
-            executor: Arc::clone(executor),
-            store: store.clone(),
-            dedicated,
-        }
+impl Runner for DirectRunner {
+    fn run(&self, task: Task) -> BoxFuture<'_, Answer<Ran>> {
+        self.execute(task).boxed()
     }
+}
 
-    /// Runs a compiled program with kernels. Dropping the future stops the task.
-    pub async fn run(&self, task: Task, allowance: Allowance) -> Answer<Ran> {
+impl DirectRunner {
+    async fn execute(&self, task: Task) -> Answer<Ran> {
+        let allowance = self.event_loop.ask(allowance).await?;
         let (job, files) = spec_of(task.job, self.executor.profile().newest())?;
         let id = JobId(envelope::id(&job.clone().into()));
         let run = Run::of_task(RunId(0), &job, &id, 0, TaskInput::None);
@@ -97,6 +98,15 @@ impl DirectRunner {
         let store = self.store.clone();
         let read = on_disk(move || store.get(id, len)).await?;
         read.map_err(Failure::internal)
+    }
+}
+
+fn allowance(view: View<'_>) -> Allowance {
+    let slots = view.peer.capacity().slots();
+    Allowance {
+        cores: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
+        cpu_percent: view.config.rules.cpu_usage_limit,
+        has_own_jobs: !view.peer.jobs().are_over(),
     }
 }
 

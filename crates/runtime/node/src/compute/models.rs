@@ -3,10 +3,11 @@
 
 use super::pins;
 use parking_lot::Mutex;
-use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
+use pocketmesh_api::{Answer, Code, Failure, Refusal};
 use pocketmesh_blobs::Store;
 use pocketmesh_home::Home;
 use pocketmesh_io::{OnDamage, StateFile, now};
+use pocketmesh_models_api::{AddModel, Model};
 use pocketmesh_types::{BlobId, Hash};
 use std::path::PathBuf;
 
@@ -172,7 +173,7 @@ fn owner(name: &str) -> Hash {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_api::{ModelDescription, ModelKind};
+    use pocketmesh_models_api::{ModelDescription, ModelKind};
 
     #[test]
     fn a_model_that_cannot_be_saved_pins_nothing() {

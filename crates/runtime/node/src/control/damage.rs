@@ -14,10 +14,11 @@ use crate::{
     disk::set_aside,
     driver::{Driver, Request},
 };
-use pocketmesh_api::{Answer, Failure, Finding, Model, reason};
+use pocketmesh_api::{Answer, Failure, Finding, reason};
 use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::{on_disk, stopping};
 use pocketmesh_io::now;
+use pocketmesh_models_api::Model;
 use pocketmesh_types::{BlobId, JobId, UnixTime};
 use std::sync::Arc;
 
@@ -142,7 +143,7 @@ pub(super) async fn findings(server: &ControlServer, unknown: &[JobId]) -> Answe
         Err(failure) => {
             let remedy = "restart the daemon after that; until then it may evict no older blob";
             findings.push(Finding::new(
-                reason::damage::MODELS_DAMAGED,
+                pocketmesh_models_api::reasons::MODELS_DAMAGED,
                 failure.message,
                 remedy,
             ));

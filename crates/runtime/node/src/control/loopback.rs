@@ -8,17 +8,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::{fs, io};
 
 /// The name of the file with the port's address.
-pub const URL: &str = layout::API_URL.name;
+const URL: &str = layout::API_URL.name;
 /// The name of the file with the token that allows every request.
-pub const API_TOKEN: &str = layout::API_TOKEN.name;
+const API_TOKEN: &str = layout::API_TOKEN.name;
 /// The name of the file with the token for OpenAI's clients.
-pub const MODELS_TOKEN: &str = layout::MODELS_TOKEN.name;
+const MODELS_TOKEN: &str = layout::MODELS_TOKEN.name;
 /// The name of the file with the port that those clients were told.
-pub const TOLD_PORT: &str = layout::MODELS_PORT.name;
+const TOLD_PORT: &str = layout::MODELS_PORT.name;
 /// The name of the file with the address of the models' own port.
-pub const MODELS_URL: &str = layout::MODELS_URL.name;
+const MODELS_URL: &str = layout::MODELS_URL.name;
 /// The name of the file with that port, once clients were told it.
-pub const TOLD_MODELS_PORT: &str = layout::MODELS_OWN_PORT.name;
+const TOLD_MODELS_PORT: &str = layout::MODELS_OWN_PORT.name;
 const METRICS_TOKEN: &str = layout::METRICS_TOKEN.name;
 
 /// Opens the port, unless the owner has switched it off. A failure does not stop the daemon, or

@@ -2,11 +2,12 @@
 
 use super::{ControlServer, server::ask};
 use crate::{blobs::trees, compute::models::Models, driver::Driver};
-use pocketmesh_api::model::{
-    ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL, STOP_MODEL, StopModel,
-};
-use pocketmesh_api::{AddModel, Answer, Api, Failure, Model, RemoveModel};
+use pocketmesh_api::{Answer, Api, Failure};
 use pocketmesh_io::{spawn, spawn_blocking};
+use pocketmesh_models_api::{
+    ADD_MODEL, AddModel, LIST_MODELS, Model, PREFER_MODEL, PreferModel, REMOVE_MODEL, RemoveModel,
+    STOP_MODEL, StopModel,
+};
 use pocketmesh_types::{BlobId, JobId};
 use std::sync::Arc;
 

@@ -9,7 +9,10 @@ mod ages;
 
 pub use ages::Ages;
 
-use pocketmesh_home::{Home, Storage};
+use pocketmesh_home::{
+    Home, Storage,
+    services::{self, Documents},
+};
 use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_store::journal;
 use pocketmesh_types::{Instant, JobId};
@@ -32,7 +35,7 @@ pub enum Item {
     Unfetched(JobId),
     /// The same, from the moment at which its result is fetched.
     Fetched(JobId),
-    /// A file or a batch of the OpenAI-compatible API, by its name.
+    /// One of the [`Documents`] of a service, by its name.
     Document(String),
 }
 
@@ -115,22 +118,25 @@ fn finished(jobs: &Jobs) -> impl Iterator<Item = Item> {
         })
 }
 
-/// The names of the documents that the daemon has written. Other files beside them never expire.
+/// The names of the documents that services have written. Other files beside them never expire.
 pub fn documents(home: &Home) -> Vec<String> {
-    let files = fs::read_dir(home.documents())
-        .into_iter()
-        .flatten()
-        .flatten();
-    let names = files.filter_map(|file| file.file_name().into_string().ok());
-    names.filter(|name| is_document(name)).collect()
+    let mut all = Vec::new();
+    for Documents { folder, is_own } in services::documents() {
+        let files = fs::read_dir(folder.path(home.dir()))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let names = files.filter_map(|file| file.file_name().into_string().ok());
+        all.extend(names.filter(|name| is_own(name)));
+    }
+    all
 }
 
-/// Whether a name is an id of the OpenAI-compatible API, or that of its description.
-fn is_document(name: &str) -> bool {
-    let id = name.trim_suffix(".json");
-    let rest = id.strip_prefix("file-").or(id.strip_prefix("batch_"));
-    let digits = rest.and_then(|rest| rest.split('-').next()).unwrap_or("");
-    !id.contains('.') && digits.len() == 22 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+/// Removes a document from the data folder `dir`.
+pub fn remove_document(dir: &Path, name: &str, why: Why) -> io::Result<()> {
+    services::documents()
+        .filter(|documents| (documents.is_own)(name))
+        .try_for_each(|documents| remove_file(&documents.folder.path(dir).join(name), why))
 }
 
 /// Removes the oldest segments of the journal, until the others have at most `bytes_max`.
@@ -260,16 +266,5 @@ mod tests {
         let due = daemon.look(Duration::ZERO, false);
         assert_eq!(due, [(first.clone(), Why::FetchedBeforeMany)]);
         assert_eq!(daemon.look(MINUTE, true), [(first, Why::FetchedLongAgo)]);
-    }
-
-    #[test]
-    fn only_our_own_names_are_documents() {
-        let digits = "0a".repeat(11);
-        for name in ["file-#", "batch_#.json", "file-#-output.json"] {
-            assert!(is_document(&name.replace('#', &digits)), "{name}");
-        }
-        for name in ["notes.json", "file-1", "file-#.jsonl", "batch_# copy"] {
-            assert!(!is_document(&name.replace('#', &digits)), "{name}");
-        }
     }
 }

@@ -73,7 +73,13 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         ..
     } = opened;
     let key = Arc::new(opened.key);
-    let direct = DirectRunner::new(&opened.task_executor, &store, opened.dedicated);
+    let (event_loop, service_receiver) = EventLoop::new(network.clone());
+    let direct = DirectRunner {
+        executor: Arc::clone(&opened.task_executor),
+        store: store.clone(),
+        event_loop: event_loop.clone(),
+        dedicated: opened.dedicated,
+    };
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
     let (native, saved) = NativeRuns::new(home.dir(), key.peer(), &store, &exchange, &runner);
@@ -90,7 +96,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let (compute, prepared) =
         Compute::new(store.clone(), exchange.clone(), runs, jobs, peer.jobs());
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
-    let (event_loop, service_receiver) = EventLoop::new(network.clone());
     let handles = Handles {
         home: Arc::new(Mutex::new(home.clone())),
         requests,
@@ -105,6 +110,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         gate,
         key: Arc::clone(&key),
         event_loop,
+        runner: Arc::new(direct),
     };
     let settings = Settings::new(Arc::clone(&handles.home));
     let (device, ahead) = (opened.device, opened.ahead);
@@ -128,7 +134,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
             &opened.services,
             shared,
             exchange.clone(),
-            &direct,
             opened.chain.as_ref(),
         ),
         rules: Enforcer::new(device, settings, network, exchange, executor, ahead),

@@ -244,9 +244,9 @@ impl Driver {
                 self.tell(input).await;
             }
             Item::Document(name) => {
-                let path = self.home.documents().join(name);
+                let dir = self.home.dir().to_owned();
                 spawn_blocking(move || {
-                    if let Err(error) = retention::remove_file(&path, why) {
+                    if let Err(error) = retention::remove_document(&dir, &name, why) {
                         tracing::debug!(%error, "failed to remove an old document");
                     }
                 });

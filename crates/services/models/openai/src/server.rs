@@ -20,8 +20,11 @@ mod work;
 
 use crate::Documents;
 use pocketmesh_api::endpoint::{Endpoint, Parameter, Path};
-use pocketmesh_api::sharing::{LIST_SHARED, ListShared, SharedModel};
-use pocketmesh_api::{Answer, Api, Failure, Local, Model, ModelDescription, model::LIST_MODELS};
+use pocketmesh_api::{Answer, Api, Failure, Local};
+use pocketmesh_models_api::{
+    LIST_MODELS, Model, ModelDescription,
+    sharing::{LIST_SHARED, ListShared, SharedModel},
+};
 use pocketmesh_types::{Hash, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -16,7 +16,8 @@ pub use chat::{
 pub(crate) use chat::{ChatCompletion, Choice, Logprobs, TokenLogprob, text_or_parts};
 pub use thinking::{ThinkingSwitch, Thoughts};
 
-use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow, sharing::Basis};
+use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow};
+use pocketmesh_models_api::sharing::Basis;
 use pocketmesh_types::{BlobId, Credits, JobId, Price};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};

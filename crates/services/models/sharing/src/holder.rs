@@ -5,9 +5,7 @@ mod grant;
 mod sandbox;
 mod usage;
 
-use crate::message::{
-    Call, Claim, Execution, FRAMING, Facts, OFFERS_MAX, Offer, Question, Refusal, Reply, Request,
-};
+use crate::message::{Call, FRAMING, Facts, OFFERS_MAX, Offer, Question, Refusal, Reply, Request};
 use crate::progress::{Form, Progress, Reported};
 use crate::queue::{Queue, Ticket};
 use crate::{Delivery, Engine, Host, Server, ServerError, Share, lines};
@@ -15,10 +13,15 @@ use calls::Calls;
 use futures::FutureExt;
 use grant::{Grant, Runner};
 use parking_lot::Mutex;
-use pocketmesh_api::{Finding, earnings::Engagement, reason, sharing::OwnShare};
+use pocketmesh_api::{Finding, earnings::Engagement};
 use pocketmesh_io::{BoxStream, Framed};
+use pocketmesh_models_api::reasons;
+use pocketmesh_models_api::sharing::OwnShare;
 use pocketmesh_types::{BlobId, Hash, Output, PeerId};
-use pocketmesh_wire::{Key, Signed, Signer};
+use pocketmesh_wire::{
+    Key, Signed, Signer,
+    task_receipt::{Claim, Execution},
+};
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use usage::Usage;
@@ -211,12 +214,12 @@ impl Holder {
                 let remedy = format!(
                     "`pocketmesh model share {name}` tries it again; `model unshare {name}` ends it"
                 );
-                Finding::new(reason::sharing::SHARE_FAILING, text, &remedy)
+                Finding::new(reasons::SHARE_FAILING, text, &remedy)
             }));
             if share.server().is_some_and(|it| it.facts.is_none()) {
                 let text = format!("nobody would notice if the model of `{name}` were replaced");
                 let remedy = format!("repeat `pocketmesh model share {name}` once");
-                let reason = reason::sharing::SHARE_UNINSPECTED;
+                let reason = reasons::SHARE_UNINSPECTED;
                 problems.push(Finding::new(reason, text, &remedy));
             }
         }

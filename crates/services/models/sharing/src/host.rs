@@ -1,9 +1,10 @@
 //! What holders and askers need of the daemon.
 
-use crate::message::Execution;
-use pocketmesh_api::{Answer, Model, SubmitJob};
+use pocketmesh_api::{Answer, SubmitJob};
 use pocketmesh_io::BoxStream;
+use pocketmesh_models_api::Model;
 use pocketmesh_types::{Hash, PeerId, Prefix, answers::Voter};
+use pocketmesh_wire::task_receipt::Execution;
 use std::{collections::BTreeSet, io};
 
 /// The daemon.

@@ -1,11 +1,13 @@
 //! What an asker and a holder say on a stream. specs/protocol/sharing.md §2.
 
-use pocketmesh_api::ModelKind;
-use pocketmesh_api::model::MODEL_PATH;
-use pocketmesh_api::sharing::{LINE_BYTES_MAX, REQUEST_BYTES_MAX, ServerRoute};
+use pocketmesh_api::builtin::MODEL_PATH;
 use pocketmesh_io::{Framing, Width};
-use pocketmesh_types::{BlobId, Bytes, Hash, JobSpec, Outcome, Output, PeerId, Tree, tree::File};
-use pocketmesh_wire::{Signable, Signed, cbor};
+use pocketmesh_models_api::{
+    ModelKind,
+    sharing::{LINE_BYTES_MAX, REQUEST_BYTES_MAX, ServerRoute},
+};
+use pocketmesh_types::{Bytes, Hash, Output, Tree, tree::File};
+use pocketmesh_wire::{Signed, cbor, task_receipt::Claim};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -143,25 +145,6 @@ pub enum Weights {
     Label(Hash),
 }
 
-/// A holder's statement that a model gives this output for this input.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
-    pub holder: PeerId,
-    pub model: Hash,
-    pub input: BlobId,
-    pub output: Output,
-    pub price: u64,
-    /// `None` for a server's model.
-    pub execution: Option<Execution>,
-}
-
-/// What a replay needs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Execution {
-    pub job: JobSpec,
-    pub outcome: Outcome,
-}
-
 /// Why a holder gives no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
@@ -184,10 +167,6 @@ pub enum Refusal {
     Failed,
     #[error("is too busy with its owner's programs, which go first: try again later")]
     Busy,
-}
-
-impl Signable for Claim {
-    const CONTEXT: &str = "pocketmesh/model-claim/1";
 }
 
 impl Identity {

@@ -27,7 +27,7 @@ use crate::progress::Progress;
 use dialect::Request;
 use events::Events;
 use inspect::Loaded;
-use pocketmesh_api::{ModelKind, sharing::ServerRoute};
+use pocketmesh_models_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_types::Hash;
 use prompt::Prompt;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! The owner's decisions to share models: a consent for each, of which no copy counts.
 
 use crate::{Server, Standing};
-use pocketmesh_api::Model;
 use pocketmesh_io::consent;
+use pocketmesh_models_api::Model;
 use pocketmesh_types::{BlobId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::{

@@ -1,7 +1,10 @@
 //! Runners for private data. Each has an executor of its own, which has no store and ends with it.
 //! specs/protocol/studies.md §4.
 
-use pocketmesh_api::{Builtin, builtin::Runtime, model::MODEL_PATH};
+use pocketmesh_api::{
+    Builtin,
+    builtin::{MODEL_PATH, Runtime},
+};
 use pocketmesh_home::{self as home, BlobReader, Config, Home};
 use pocketmesh_host::Context;
 use pocketmesh_local::{

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 /// The largest proof, in bytes. It has room for a program of the largest size, the task's input and
 /// files, and the statements.
-pub const PROOF_BYTES_MAX: usize = limits::PROGRAM_BYTES_MAX as usize + (32 << 20);
+pub const PROOF_BYTES_MAX: usize = pocketmesh_wire::task_receipt::FILE_BYTES_MAX;
 /// If a task's input and the job's files have more bytes than this in total, the proof leaves them
 /// out.
 pub const READ_BYTES_MAX: u64 = 24 << 20;

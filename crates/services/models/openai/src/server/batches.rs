@@ -26,8 +26,8 @@ use crate::types::batch::{
 use crate::types::{JobOptions, Provenance, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json, Path, Query};
 use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
-use pocketmesh_api::{Answer, Api, Code, Failure, JobState, Model, ModelKind, Refusal};
-use pocketmesh_api::{model::Plan, sharing::Target};
+use pocketmesh_api::{Answer, Api, Code, Failure, JobState, Refusal};
+use pocketmesh_models_api::{Model, ModelKind, Plan, sharing::Target};
 use std::{sync::Arc, time::Duration};
 
 const CREATE: Endpoint<Json<CreateBatch>, Batch> = Endpoint::post("/v1/batches", "Start a batch");

@@ -16,8 +16,11 @@ use crate::types::{
 
 use futures::{StreamExt, stream, stream::BoxStream};
 use pocketmesh_api::endpoint::{Endpoint, SUBMIT, Unparsed};
-use pocketmesh_api::sharing::{AskUpdate, Target};
-use pocketmesh_api::{Answer, Code, Failure, ModelKind};
+use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_models_api::{
+    ModelKind,
+    sharing::{AskUpdate, Target},
+};
 use pocketmesh_types::JobId;
 use serde::Deserialize;
 use tokio::sync::mpsc;

@@ -11,7 +11,8 @@ use crate::types::{
     embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding, check_dimensions},
 };
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{Answer, Code, Failure, ModelKind, sharing::Target};
+use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_models_api::{ModelKind, sharing::Target};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -6,14 +6,14 @@ use super::Daemon;
 use crate::types::{Checked, JobOptions, Provenance, invalid};
 use futures::{AsyncReadExt, StreamExt, TryStreamExt, stream};
 use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB, StopJob};
-use pocketmesh_api::model::{Plan, Prompts};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Model, Report,
-    ResultScope, RunJob, Start, SubmitJob, TaskResult, TaskState, Unchecked, WorkerState,
+    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Report, ResultScope,
+    RunJob, Start, SubmitJob, TaskResult, TaskState, Unchecked, WorkerState,
 };
 use pocketmesh_api::{blob::PUT_BLOB, fleet::GET_FLEET};
+use pocketmesh_models_api::{Model, Plan, Prompts};
 use pocketmesh_types::{Credits, JobId, Output, Regime, text::count};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::time::Duration;

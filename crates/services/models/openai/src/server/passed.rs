@@ -12,8 +12,11 @@ use axum::response::{IntoResponse, Response, Sse};
 use futures::{StreamExt, stream, stream::BoxStream};
 use pocketmesh_api::endpoint::Output;
 use pocketmesh_api::server::{DROPPED, Operation};
-use pocketmesh_api::sharing::{AskUpdate, ServerRoute, Target};
-use pocketmesh_api::{Answer, Code, Failure, ModelKind, failure::Problem};
+use pocketmesh_api::{Answer, Code, Failure, failure::Problem};
+use pocketmesh_models_api::{
+    ModelKind,
+    sharing::{AskUpdate, ServerRoute, Target},
+};
 use pocketmesh_types::JobId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -2,8 +2,9 @@
 
 use super::{Daemon, embeddings::too_long, job::Results, work};
 use crate::types::{JobOptions, Provenance, Unsupported, Usage, embedding::TEXTS_MAX, invalid};
+use pocketmesh_api::Answer;
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{Answer, ModelKind};
+use pocketmesh_models_api::ModelKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

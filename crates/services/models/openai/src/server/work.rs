@@ -5,9 +5,11 @@ use super::job::{ANSWER_WITHIN, Draft, Pending, Results};
 use super::shared::{self, Asking};
 use crate::types::JobOptions;
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt, future, stream, stream::BoxStream};
-use pocketmesh_api::model::{LIST_MODELS, Plan};
-use pocketmesh_api::sharing::{AskUpdate, LIST_SHARED, ListShared, Target};
-use pocketmesh_api::{Answer, ModelKind, result::FOLLOW_PROVISIONAL};
+use pocketmesh_api::{Answer, result::FOLLOW_PROVISIONAL};
+use pocketmesh_models_api::{
+    LIST_MODELS, ModelKind, Plan,
+    sharing::{AskUpdate, LIST_SHARED, ListShared, Target},
+};
 use pocketmesh_types::JobId;
 
 /// Finds the model that a request names.

@@ -2,7 +2,8 @@
 
 use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid, or_default};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use pocketmesh_api::{Answer, sharing::Target};
+use pocketmesh_api::Answer;
+use pocketmesh_models_api::sharing::Target;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

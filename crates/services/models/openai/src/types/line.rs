@@ -2,7 +2,8 @@
 
 use super::form::{self, Function, ResponseFormat, ToolCall};
 use super::{ChatRequest, Message, Role, Texts, invalid};
-use pocketmesh_api::{Answer, Failure, sharing::Target};
+use pocketmesh_api::{Answer, Failure};
+use pocketmesh_models_api::sharing::Target;
 use serde::Serialize;
 use serde_json::{Map, Value, json, value::RawValue};
 

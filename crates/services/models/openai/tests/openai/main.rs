@@ -4,6 +4,8 @@
 #[path = "../../../../../runtime/api/tests/api/rig.rs"]
 #[expect(dead_code, reason = "the tests of the control API use the rest of it")]
 mod rig;
+#[path = "../../../api/tests/sample/mod.rs"]
+mod sample;
 #[path = "../../../../../runtime/api/tests/api/samples.rs"]
 #[expect(dead_code, reason = "the tests of the control API use the rest of it")]
 mod samples;
@@ -12,10 +14,12 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future, future::BoxFuture, str
 use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB};
 use pocketmesh_api::result::{FOLLOW_PROVISIONAL, GET_RECEIPTS, GET_REPORT, GET_STDOUT};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
-use pocketmesh_api::{fleet::GET_FLEET, model::LIST_MODELS, *};
+use pocketmesh_api::{fleet::GET_FLEET, *};
+use pocketmesh_models_api::{LIST_MODELS, ModelKind, sharing};
 use pocketmesh_openai::{ChatChunk, Documents};
 use rig::{Running, chunks};
-use samples::{model, report, submitted, summary};
+use sample::model;
+use samples::{report, submitted, summary};
 use std::sync::Arc;
 use tokio::sync::Notify;
 

@@ -4,10 +4,10 @@
 use super::exchange::{Fault, Output};
 use super::live::Live;
 use crate::Host;
-use crate::message::{Call, Claim, FRAMING, RESUME_WITHIN, Request};
+use crate::message::{Call, FRAMING, RESUME_WITHIN, Request};
 use pocketmesh_io::Framed;
 use pocketmesh_types::PeerId;
-use pocketmesh_wire::Signed;
+use pocketmesh_wire::{Signed, task_receipt::Claim};
 use std::{io, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -3,8 +3,9 @@
 use crate::PARALLEL_MAX;
 use crate::message::{Facts, Identity};
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Code, Failure, Finding, reason::sharing};
+use pocketmesh_api::{Answer, Code, Failure, Finding};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file, blocking};
+use pocketmesh_models_api::reasons;
 use pocketmesh_types::{Hash, JobId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -140,12 +141,12 @@ impl Choices {
 
     pub(super) async fn problems(&self) -> Vec<Finding> {
         let Ok(all) = self.read().await else {
-            return vec![sharing::CHOICES_DAMAGED.finding()];
+            return vec![reasons::CHOICES_DAMAGED.finding()];
         };
         let mut problems = Vec::new();
         for Choice { name, holders, .. } in all {
             problems.extend(holders.values().filter_map(|holder| {
-                Some(sharing::HOLDER_REFUTED.saying(format!(
+                Some(reasons::HOLDER_REFUTED.saying(format!(
                     "{} gave a wrong answer for `{name}`, and is no longer asked; `pocketmesh \
                      receipts export {} --task 0 -o FILE` writes the proof",
                     holder.name,
@@ -174,7 +175,7 @@ impl Choices {
 }
 
 fn state_file(path: PathBuf) -> StateFile<Vec<Choice>> {
-    let remedy = sharing::CHOICES_DAMAGED.remedy();
+    let remedy = reasons::CHOICES_DAMAGED.remedy();
     StateFile::new(path, OnDamage::Refuse { remedy })
 }
 

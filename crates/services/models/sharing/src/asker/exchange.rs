@@ -2,15 +2,15 @@
 
 use super::{call::Callee, live::Live, routing::Seat};
 use crate::message::{
-    Call, Claim, Facts, Identity, OFFERS_MAX, OUTPUT_BYTES_MAX, Offer, PIECE_BYTES, Question,
-    Refusal, Reply, Request, SILENCE_MAX,
+    Call, Facts, Identity, OFFERS_MAX, OUTPUT_BYTES_MAX, Offer, PIECE_BYTES, Question, Refusal,
+    Reply, Request, SILENCE_MAX,
 };
 use crate::{PARALLEL_MAX, Standing, lines};
 use flate2::write::DeflateDecoder;
-use pocketmesh_api::{Model, ModelKind};
 use pocketmesh_io::Framed;
+use pocketmesh_models_api::{Model, ModelKind};
 use pocketmesh_types::{self as types, BlobId, Hash, PeerId, answers};
-use pocketmesh_wire::{Signed, cbor};
+use pocketmesh_wire::{Signed, cbor, task_receipt::Claim};
 use std::{cmp::Reverse, io, io::Write, time::Duration};
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! What the caller sees of an answer before it is final.
 
 use crate::lines::{is_dropped, is_token};
-use pocketmesh_api::sharing::AskUpdate;
+use pocketmesh_models_api::sharing::AskUpdate;
 use tokio::sync::{mpsc, watch};
 
 /// It outlasts a change of the holder, so the caller gets each token once.

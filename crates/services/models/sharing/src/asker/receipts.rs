@@ -1,11 +1,12 @@
 //! The signed claims of recent answers, with their inputs: a file `JOB-LINE` for each question.
 
-use crate::message::{Claim, FRAMING, Identity};
-use pocketmesh_api::{Answer, Code, Failure, sharing::AnswerOf};
+use crate::message::{FRAMING, Identity};
+use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_io::blocking;
+use pocketmesh_models_api::sharing::AnswerOf;
 use pocketmesh_types::{Hash, JobId};
-use pocketmesh_wire::{Signed, cbor};
+use pocketmesh_wire::{Signed, cbor, task_receipt::Claim};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::{

@@ -6,7 +6,7 @@ use crate::message::{
 };
 use crate::queue::{Queue, Ticket};
 use crate::{PARALLEL_MAX, Server};
-use pocketmesh_api::{Model, sharing::ServerRoute};
+use pocketmesh_models_api::{Model, sharing::ServerRoute};
 use pocketmesh_types::{Output, PeerId};
 
 /// Each waiting question holds up to 1 MiB.

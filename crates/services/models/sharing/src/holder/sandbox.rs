@@ -2,11 +2,12 @@
 //! specs/protocol/models.md.
 
 use super::Trouble;
-use crate::message::{Execution, Question, Refusal};
+use crate::message::{Question, Refusal};
 use crate::{Host, Ran, Task, progress::Progress};
-use pocketmesh_api::model::{Plan, Prompts};
-use pocketmesh_api::{Code, Model, ModelKind, Split, SubmitJob};
+use pocketmesh_api::{Code, Split, SubmitJob};
+use pocketmesh_models_api::{Model, ModelKind, Plan, Prompts};
 use pocketmesh_types::{Exit, Output};
+use pocketmesh_wire::task_receipt::Execution;
 
 pub struct Sandbox<'a> {
     pub host: &'a dyn Host,

@@ -1,8 +1,8 @@
 //! How much each person has used each share. specs/protocol/sharing.md §3.
 
 use parking_lot::Mutex;
-use pocketmesh_api::sharing::FriendUsage;
 use pocketmesh_io::{OnDamage, StateFile, atomic_file, blocking};
+use pocketmesh_models_api::sharing::FriendUsage;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -2,7 +2,7 @@
 
 use super::{ServerError, events::Events, whole::Whole};
 use crate::progress::Progress;
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde::Serialize;
 use serde_json::{Value, json};
 

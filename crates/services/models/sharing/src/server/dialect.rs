@@ -3,7 +3,7 @@
 use super::filter::{Filter, Object, invalid, raw};
 use super::inspect::Software;
 use super::{Server, ServerError, fields, ollama};
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

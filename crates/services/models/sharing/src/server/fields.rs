@@ -6,7 +6,7 @@ use super::filter::Fields;
 use super::filter::Rule::{
     self, Base64, Data, Handled, List, Object, Only, Picture, Plain, PlainOr, Schema, Typed, Word,
 };
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 
 pub fn of(route: ServerRoute) -> &'static [Fields] {
     match route {

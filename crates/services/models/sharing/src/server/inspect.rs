@@ -2,7 +2,7 @@
 
 use super::{Request, Sample, Server, ServerError, embed, events::Events, http, ollama};
 use crate::{message::Facts, progress::Progress};
-use pocketmesh_api::{ModelKind, sharing::ServerRoute};
+use pocketmesh_models_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_types::Hash;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@
 use super::ServerError;
 use super::dialect::take;
 use super::filter::{Object, invalid, raw};
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json, value::RawValue};
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 use super::dialect::take;
 use super::filter::{Object, invalid, raw};
 use super::{Server, ServerError, fields, http, native};
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde_json::{Map, Value, json};
 
 /// The parameters of a model whose values are numbers, by their names.

@@ -1,7 +1,7 @@
 //! Turns a line of `generate` into a request of OpenAI's API. A line with other fields is refused.
 
 use super::Software;
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde::{Deserialize, Serialize, de::Error};
 use serde_json::{Map, Value, json, value::RawValue};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Writes what a server would have written itself: a whole answer, and the end of one that is cut.
 
 use super::events::{Event, Usage};
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde_json::{Value, json};
 
 /// The fields whose pieces are joined. Of any other, the last value counts.

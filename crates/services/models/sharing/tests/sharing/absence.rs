@@ -1,7 +1,7 @@
 //! Only the first question waits for an absent holder. specs/protocol/sharing.md §4.
 
 use crate::rig::{Rig, SECOND, prompt};
-use pocketmesh_api::sharing::Assurance;
+use pocketmesh_models_api::sharing::Assurance;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 

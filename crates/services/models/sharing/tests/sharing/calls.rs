@@ -3,7 +3,7 @@
 use crate::engine::{Scene, request, text};
 use crate::rig::policy;
 use futures::StreamExt;
-use pocketmesh_api::sharing::{AskUpdate, ServerRoute::Chat};
+use pocketmesh_models_api::sharing::{AskUpdate, ServerRoute::Chat};
 use pocketmesh_sharing::{Audience, Engine, Software};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;

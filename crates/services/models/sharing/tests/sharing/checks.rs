@@ -1,7 +1,7 @@
 //! What an answer rests on, who is blamed, and who is paid. specs/protocol/sharing.md §5.
 
 use crate::rig::{PRICE, Rig, prompt};
-use pocketmesh_api::sharing::{AnswerOf, Assurance};
+use pocketmesh_models_api::sharing::{AnswerOf, Assurance};
 use pocketmesh_types::Credits;
 
 #[tokio::test(start_paused = true)]

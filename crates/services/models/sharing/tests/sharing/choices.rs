@@ -1,7 +1,7 @@
 //! No prompt reaches a holder unless both owners have agreed. specs/protocol/sharing.md §1.
 
 use crate::rig::{ASKER, PRICE, Rig, SECOND, engine, model, policy, prompt, usual_policy};
-use pocketmesh_api::{ModelKind, sharing::Target};
+use pocketmesh_models_api::{ModelKind, sharing::Target};
 use pocketmesh_sharing::{Audience, Permission, Policy};
 use pocketmesh_types::PeerId;
 use tokio::time::sleep;

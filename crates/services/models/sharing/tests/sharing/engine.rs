@@ -6,7 +6,7 @@ use axum::http::{StatusCode, Uri};
 use axum::{Router, body::Body};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_api::{ModelKind, sharing::ServerRoute};
+use pocketmesh_models_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_sharing::{Audience, Engine, Server, Software};
 use serde_json::{Value, json};
 use std::{collections::VecDeque, io, sync::Arc, time::Duration};

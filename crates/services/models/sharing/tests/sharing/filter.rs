@@ -1,7 +1,7 @@
 //! What of a client's request reaches a server. specs/protocol/sharing.md §6.
 
 use crate::engine::{MODEL, ROUTES, Scene};
-use pocketmesh_api::sharing::ServerRoute::{self, *};
+use pocketmesh_models_api::sharing::ServerRoute::{self, *};
 use pocketmesh_sharing::Software;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use crate::engine::{MODEL, Scene, text};
 use axum::http::StatusCode;
-use pocketmesh_api::sharing::ServerRoute::*;
+use pocketmesh_models_api::sharing::ServerRoute::*;
 use pocketmesh_sharing::Software;
 use serde_json::{Value, json};
 

@@ -2,11 +2,13 @@
 
 use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
-use pocketmesh_api::sharing::{AskShared, AskUpdate, Basis, ChooseShared, SharedModel};
-use pocketmesh_api::{Answer, Code, Failure, Model, ModelDescription, ModelKind, SubmitJob};
+use pocketmesh_api::{Answer, Code, Failure, SubmitJob};
 use pocketmesh_io::BoxStream as Stream;
+use pocketmesh_models_api::{
+    Model, ModelDescription, ModelKind,
+    sharing::{AskShared, AskUpdate, Basis, ChooseShared, SharedModel},
+};
 use pocketmesh_protocol::services::answers::TwoOwners;
-use pocketmesh_sharing::message::Execution;
 use pocketmesh_sharing::{
     Asker, Audience, Delivery, Engine, Holder, Host, Permission, Policy, Ran, Share, Standing, Task,
 };
@@ -14,7 +16,7 @@ use pocketmesh_types::{
     BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, Tree, UnixTime,
     tree::File,
 };
-use pocketmesh_wire::{Key, Signer};
+use pocketmesh_wire::{Key, Signer, task_receipt::Execution};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::Duration};

@@ -2,7 +2,7 @@
 
 use crate::rig::{Rig, SECOND, prompt};
 use futures::{StreamExt, future::join_all};
-use pocketmesh_api::sharing::AskUpdate;
+use pocketmesh_models_api::sharing::AskUpdate;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

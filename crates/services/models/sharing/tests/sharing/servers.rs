@@ -3,8 +3,10 @@
 use crate::engine::{CONTEXT, DIMENSIONS, MAX_TOKENS, MODEL, ROUTES, Scene, text, vector};
 use crate::rig::prompt;
 use axum::http::StatusCode;
-use pocketmesh_api::ModelKind;
-use pocketmesh_api::sharing::{Assurance, ServerRoute::*};
+use pocketmesh_models_api::{
+    ModelKind,
+    sharing::{Assurance, ServerRoute::*},
+};
 use pocketmesh_sharing::Software;
 use serde_json::{Value, json};
 use std::{sync::atomic::Ordering, time::Duration};

@@ -4,12 +4,12 @@
 mod frames;
 
 use frames::Vectors;
-use pocketmesh_api::{ModelKind, sharing::ServerRoute};
+use pocketmesh_models_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_sharing::message::{
-    Call, Claim, FRAMING, Facts, Identity, Offer, Question, Refusal, Reply, Request, Weights,
+    Call, FRAMING, Facts, Identity, Offer, Question, Refusal, Reply, Request, Weights,
 };
 use pocketmesh_types::{BlobId, Hash, Output};
-use pocketmesh_wire::{Key, Signed, Signer};
+use pocketmesh_wire::{Key, Signed, Signer, task_receipt::Claim};
 
 const REFUSALS: [Refusal; 8] = [
     Refusal::NotShared,

@@ -2,7 +2,8 @@
 
 use super::Daemon;
 use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
-use pocketmesh_api::{Code, Failure, JobState, model::refusal, why::EXPLAIN_JOB};
+use pocketmesh_api::{Code, Failure, JobState, why::EXPLAIN_JOB};
+use pocketmesh_models_api::refusal;
 use pocketmesh_types::JobId;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::time;
 use crate::server::{now, passed::Body};
 use futures::{StreamExt, TryStreamExt, future};
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, time::Instant};
 

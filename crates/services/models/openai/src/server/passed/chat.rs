@@ -4,7 +4,7 @@
 use super::News;
 use crate::server::now;
 use crate::types::Provenance;
-use pocketmesh_api::sharing::ServerRoute;
+use pocketmesh_models_api::sharing::ServerRoute;
 use pocketmesh_types::JobId;
 use serde_json::{Value, json};
 

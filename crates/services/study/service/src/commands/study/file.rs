@@ -1,6 +1,6 @@
 //! Loads a study file, and the program, model and test data that it names.
 
-use pocketmesh_api::{Builtin, model::ModelKind};
+use pocketmesh_api::{Builtin, ClientError};
 use pocketmesh_cli::{
     context::Context,
     format::terminal::one_line,
@@ -11,6 +11,7 @@ use pocketmesh_jobs::{
     input_files::InputFiles,
     script::{Packages, Script},
 };
+use pocketmesh_models_api::{LIST_MODELS, Model, ModelKind};
 use pocketmesh_study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,
@@ -72,9 +73,10 @@ fn test_data(path: &Path) -> Result<PathBuf, Error> {
 }
 
 async fn embedding(context: &Context, name: &str) -> Result<Embedding, Error> {
-    let model = context.client().model(name, Some(ModelKind::Embed)).await?;
+    let models = context.client().call(LIST_MODELS, ()).await?;
+    let model = Model::find(&models, name, Some(ModelKind::Embed)).map_err(ClientError::from)?;
     Ok(Embedding {
-        name: model.name,
+        name: model.name.clone(),
         blob: model.blob,
         dimensions: model.description.dimensions as usize,
     })

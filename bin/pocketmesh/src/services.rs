@@ -45,7 +45,7 @@ pub const ALL: &[Listed] = &[
     always::<Relay>(),
     always::<Custody>(),
     always::<pocketmesh_node::chain::Chain>(),
-    optional!("models": pocketmesh_models_service, ["batches", "sharing"], [],
+    optional!("models": pocketmesh_models_service, ["models.json", "batches", "sharing"], [],
         ["model", "chat", "generate", "embed", "rerank", "classify", "api"]),
 ];
 

@@ -51,7 +51,6 @@ pub const ALL_OF_CORE: &[Entry] = &[
     BLOBS,
     INCOMING_BLOBS,
     PARTIAL_BLOBS,
-    MODELS,
     CLAIMS,
     PROOFS,
     NATIVE,
@@ -262,20 +261,6 @@ pub const PARTIAL_BLOBS: Entry = Entry {
     backup: Backup::Needless,
     restore: Restore::Replaced,
     checks: &[],
-};
-
-pub const MODELS: Entry = Entry {
-    name: "models.json",
-    contents: "the names of models, whose blobs are never evicted",
-    bound: "",
-    quota: Quota::Shared,
-    backup: Backup::Copied,
-    restore: Restore::Replaced,
-    checks: &[Check {
-        files: "models.json",
-        read: read_json::<Vec<pocketmesh_models_api::Model>>,
-        remedy: "remove it, and add your models again",
-    }],
 };
 
 pub const CLAIMS: Entry = Entry {

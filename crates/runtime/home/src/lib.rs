@@ -303,11 +303,6 @@ impl Home {
         layout::RESULTS.path(&self.dir)
     }
 
-    /// The list of named models.
-    pub fn models(&self) -> PathBuf {
-        layout::MODELS.path(&self.dir)
-    }
-
     /// What the daemon has logged lately.
     pub fn log(&self) -> PathBuf {
         layout::LOG.path(&self.dir)

@@ -4,7 +4,9 @@
 //! the binary [registers](register) it once, before it opens a folder.
 
 use crate::{layout::Entry, settings::Table};
+use pocketmesh_api::Answer;
 use pocketmesh_io::Words;
+use pocketmesh_types::BlobId;
 use std::{io, path::Path, sync::OnceLock};
 use walkdir::WalkDir;
 
@@ -21,6 +23,9 @@ pub struct ServiceData {
     pub manual: &'static str,
     /// Adapts the service's files in a data folder. No daemon serves that folder meanwhile.
     pub on_change: fn(&Path, Change<'_>) -> io::Result<()>,
+    /// Reads which blobs the owner has named through the service, and how `blob list` describes
+    /// each. A daemon pins them before it may evict any.
+    pub named_blobs: fn(&Path) -> Answer<Vec<(BlobId, String)>>,
     /// Reads the recovery phrase that the service has in a data folder.
     pub saved_words: fn(&Path) -> io::Result<Option<Words>>,
     /// If the text is an invitation of the service, names the command whose `join` takes it.
@@ -37,6 +42,7 @@ impl ServiceData {
             tables: &[],
             manual: "",
             on_change: |_, _| Ok(()),
+            named_blobs: |_| Ok(Vec::new()),
             saved_words: |_| Ok(None),
             invitation: |_| None,
         }

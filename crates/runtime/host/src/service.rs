@@ -47,6 +47,11 @@ pub trait Service: Any + Send + Sync {
     /// Carries out an effect of its machine in the protocol. It gets those of all services.
     fn perform(&mut self, _effect: &Effect, _peer: &Peer) {}
 
+    /// What the disk has lost of the owner's data. It asks no other peer.
+    fn damage(&self) -> BoxFuture<'static, Answer<Vec<Finding>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// What it sells to others, for the device's card in a closed mesh and for `earnings`.
     fn offering(&self, _config: &Config) -> Option<Offering> {
         None

@@ -13,7 +13,6 @@ pub mod job_notes;
 mod large_files;
 mod leased;
 pub mod misses;
-pub mod models;
 pub mod namer;
 pub mod names;
 pub mod native;

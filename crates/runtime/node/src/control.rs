@@ -17,7 +17,6 @@ mod jobs;
 mod live;
 pub mod loopback;
 mod mesh;
-mod models;
 mod naming;
 mod native;
 mod origins;
@@ -63,7 +62,6 @@ pub fn api(server: ControlServer, services: &Services) -> Api {
     grants::register(&mut api, server);
     jobs::register(&mut api, server);
     mesh::register(&mut api, server);
-    models::register(&mut api, server);
     native::register(&mut api, server);
     peers::register(&mut api, server);
     records::register(&mut api, server);

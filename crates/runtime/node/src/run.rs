@@ -6,7 +6,7 @@ pub use error::RunError;
 
 use crate::{
     blobs,
-    compute::{ahead::AheadOfNeed, models::Models, runner::QUEUE_LEN},
+    compute::{ahead::AheadOfNeed, pins, runner::QUEUE_LEN},
     control::{ControlServer, loopback},
     credit,
     device::Device,
@@ -120,7 +120,7 @@ async fn start_and_serve(
     let notes = blobs::notes::IndexNotes(index.tree(blobs::notes::TREE)?);
     let store =
         Store::open_with_notes(home.blobs(), home.config().storage.quota.0, Box::new(notes))?;
-    let models = Models::open(&home, store.clone());
+    pins::pin_named(home.dir(), &store);
     let (executor, ahead) = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     withdraw_if_journal_lost(&home).map_err(|error| RunError::Results(home.dir().into(), error))?;
@@ -168,7 +168,7 @@ async fn start_and_serve(
         services: options.services,
         chain: options.chain,
     });
-    let server = ControlServer::new(&driver, handles, models);
+    let server = ControlServer::new(&driver, handles);
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
     let served = spawn(pocketmesh_api::serve(
         listener,

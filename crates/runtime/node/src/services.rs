@@ -10,9 +10,12 @@ pub mod relay;
 use crate::blobs::{self, Exchange};
 use chain::Plugin;
 use custody::Custody;
-use futures::{FutureExt, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, try_join_all},
+};
 use inbox::Inbox;
-use pocketmesh_api::{Answer, Api, status::ServiceProblem};
+use pocketmesh_api::{Answer, Api, Finding, status::ServiceProblem};
 use pocketmesh_device::Reason;
 use pocketmesh_home::{Config, grants::Rows};
 use pocketmesh_host::{
@@ -232,6 +235,12 @@ impl Services {
             Ok(problems)
         };
         gather.boxed()
+    }
+
+    /// What the disk has lost of any service. The future must run outside the event loop.
+    pub fn damage(&self) -> BoxFuture<'static, Answer<Vec<Finding>>> {
+        let lists = Vec::from_iter(self.all().map(|(_, service)| service.damage()));
+        Box::pin(async { Ok(try_join_all(lists).await?.concat()) })
     }
 
     /// The grants of all services. The future must run outside the event loop.

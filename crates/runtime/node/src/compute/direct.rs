@@ -2,6 +2,7 @@
 //! Nothing of them reaches the journal.
 
 use super::runs;
+use crate::blobs::trees;
 use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_api::{Answer, Builtin, Code, Failure, Refusal, SubmitJob};
 use pocketmesh_blobs::Store;
@@ -10,13 +11,17 @@ use pocketmesh_host::{
     answers::{on_disk, stopping},
     runner::{Ran, Runner, Task},
 };
+use pocketmesh_io::spawn;
 use pocketmesh_local::{job_of_one_task, task_of};
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket};
-use pocketmesh_types::{JobId, JobSpec, Output, ProfileId, TaskInput, Tree, tree::File};
+use pocketmesh_types::{BlobId, JobId, JobSpec, Output, ProfileId, TaskInput, Tree, tree::File};
 use pocketmesh_wire::{envelope, task_receipt::Execution};
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
-use tokio::{sync::oneshot, time::sleep};
+use tokio::{
+    sync::{oneshot, watch},
+    time::sleep,
+};
 
 /// A task starves if it gets less than a tenth of its share of one core for this long. *Guess*.
 const STARVING_FOR: Duration = Duration::from_secs(30);
@@ -25,6 +30,8 @@ pub struct DirectRunner {
     pub executor: Arc<dyn Executor>,
     pub store: Store,
     pub event_loop: EventLoop,
+    /// Counts the ends of jobs.
+    pub ends: watch::Receiver<u64>,
     /// Whether the work of others need not wait for the owner's programs.
     pub dedicated: bool,
 }
@@ -48,6 +55,22 @@ impl Drop for StopOnDrop {
 impl Runner for DirectRunner {
     fn run(&self, task: Task) -> BoxFuture<'_, Answer<Ran>> {
         self.execute(task).boxed()
+    }
+
+    fn unload(&self, file: Option<BlobId>) -> BoxFuture<'_, Answer<()>> {
+        Box::pin(async move {
+            self.executor.unload(file);
+            if let Some(file) = file {
+                for job in self.jobs_with(file).await? {
+                    self.unload_after(job, file);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn store(&self) -> &Store {
+        &self.store
     }
 }
 
@@ -88,6 +111,35 @@ impl DirectRunner {
             stdout: self.read(executed.written.stdout).await?,
             stderr: self.read(executed.written.stderr).await?,
         })
+    }
+
+    fn unload_after(&self, job: JobId, file: BlobId) {
+        let executor = Arc::clone(&self.executor);
+        let event_loop = self.event_loop.clone();
+        let mut ends = self.ends.clone();
+        let runs = move |view: View<'_>| view.peer.jobs().get(&job).is_some_and(|it| !it.is_over());
+        spawn(async move {
+            while event_loop.ask(runs).await == Ok(true) && ends.changed().await.is_ok() {}
+            executor.unload(Some(file));
+        });
+    }
+
+    /// The running jobs that have this file.
+    async fn jobs_with(&self, file: BlobId) -> Answer<Vec<JobId>> {
+        let running = |view: View<'_>| {
+            let jobs = view.peer.jobs().iter().filter(|job| job.is_running());
+            Vec::from_iter(jobs.map(|job| (job.id(), job.spec().files)))
+        };
+        let jobs = self.event_loop.ask(running).await?;
+        let store = self.store.clone();
+        on_disk(move || {
+            let having = jobs.into_iter().filter(|&(_, list)| {
+                let tree = trees::read(&store, list).unwrap_or_default();
+                tree.files().iter().any(|it| it.content.id == file)
+            });
+            having.map(|(job, _)| job).collect()
+        })
+        .await
     }
 
     async fn read(&self, data: OutputData) -> Answer<Vec<u8>> {

@@ -3,10 +3,10 @@
 //!
 //! Both block on the store.
 
-use super::models;
 use crate::blobs::{ANNOUNCED_BYTES_MIN, Exchange, trees};
 use pocketmesh_blobs::Store;
 use pocketmesh_home::Config;
+use pocketmesh_host::runner::owner_of_named_blobs;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::{BlobId, Output, PeerId};
 use pocketmesh_wire::message::FileQuery;
@@ -25,7 +25,7 @@ pub enum Insight {
     All {
         members: Vec<PeerId>,
     },
-    AnnouncedAndModels,
+    AnnouncedAndNamed,
     Announced,
     Nothing,
 }
@@ -44,7 +44,7 @@ impl Insight {
         } else if config.jobs.fleet_only {
             Self::Announced
         } else {
-            Self::AnnouncedAndModels
+            Self::AnnouncedAndNamed
         }
     }
 }
@@ -68,7 +68,9 @@ pub fn search(
             }
             return Some(file);
         }
-        Insight::AnnouncedAndModels => is_announced || models::is_named(store, file),
+        Insight::AnnouncedAndNamed => {
+            is_announced || store.pinned_by(owner_of_named_blobs()).contains(&file)
+        }
         Insight::Announced => is_announced,
         Insight::Nothing => false,
     };

@@ -9,6 +9,8 @@
 
 use crate::{blobs::trees, compute::parts};
 use pocketmesh_blobs::Store;
+use pocketmesh_home::services;
+use pocketmesh_host::runner::owner_of_named_blobs;
 use pocketmesh_protocol::{
     ReduceError,
     compute::{
@@ -17,6 +19,7 @@ use pocketmesh_protocol::{
     },
 };
 use pocketmesh_types::{Hash, JobId, JobSpec, Outcome, Output};
+use std::path::Path;
 
 /// The owner under which a job pins its inputs and those of its reduction.
 pub fn inputs_of(job: &JobId) -> Hash {
@@ -103,6 +106,24 @@ pub fn release(store: &Store, jobs: &Jobs, job: &JobId) {
     };
     for level in levels.iter().take_while(|level| Some(*level) != last) {
         store.unpin_all(level.0);
+    }
+}
+
+/// Pins the blobs that the owner has named in the data folder `dir`. A damaged list does not keep
+/// the daemon from its other work.
+pub fn pin_named(dir: &Path, store: &Store) {
+    for service in services::all() {
+        match (service.named_blobs)(dir) {
+            Ok(named) => {
+                for (blob, _) in named {
+                    store.pin(blob, owner_of_named_blobs());
+                }
+            }
+            Err(failure) => {
+                tracing::warn!("{failure}");
+                hold_all_blobs(store);
+            }
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::{ControlServer, damage, models, pieces};
+use super::{ControlServer, damage, pieces};
 use crate::{compute::pins, driver::Driver};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
@@ -15,6 +15,7 @@ use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
     store::{Blob, PutError},
 };
+use pocketmesh_home::services;
 use pocketmesh_host::{
     answers::{on_disk, put_into},
     transfer,
@@ -170,7 +171,7 @@ async fn collect(server: &ControlServer, request: CollectBlobs) -> Answer<Collec
     })
 }
 
-/// Describes the owner's models, the programs of jobs, and the blobs that jobs still need.
+/// Describes the owner's named blobs, the programs of jobs, and the blobs that jobs still need.
 async fn roles(server: &ControlServer) -> Answer<BTreeMap<BlobId, String>> {
     let jobs = server.with_driver(|driver| {
         let jobs = driver.peer().jobs().iter();
@@ -190,10 +191,20 @@ async fn roles(server: &ControlServer) -> Answer<BTreeMap<BlobId, String>> {
             roles.insert(check.id, format!("check of {}", spec.name));
         }
     }
-    for model in models::list(server, ()).await.unwrap_or_default() {
-        roles.insert(model.blob, format!("model {}", model.name));
-    }
-    Ok(roles)
+    let dir = server.home().dir().to_owned();
+    let store = server.store.clone();
+    on_disk(move || {
+        let lists = services::all()
+            .iter()
+            .map(|service| (service.named_blobs)(&dir));
+        for (blob, role) in lists.flatten().flatten() {
+            // The store moves a damaged blob aside, so the list shows it.
+            let _ = store.open_file(blob);
+            roles.insert(blob, role);
+        }
+        roles
+    })
+    .await
 }
 
 /// A fetch that is cancelled when its updates are dropped.

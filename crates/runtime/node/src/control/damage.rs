@@ -18,9 +18,7 @@ use pocketmesh_api::{Answer, Failure, Finding, reason};
 use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::{on_disk, stopping};
 use pocketmesh_io::now;
-use pocketmesh_models_api::Model;
 use pocketmesh_types::{BlobId, JobId, UnixTime};
-use std::sync::Arc;
 
 /// Outputs were hashed when they were written. After this time they are hashed again for a report,
 /// because a disk can change bytes without a trace.
@@ -137,18 +135,8 @@ pub(super) async fn findings(server: &ControlServer, unknown: &[JobId]) -> Answe
     findings.extend(on_disk(move || set_aside::lost_journals(&dir)).await?);
     findings.extend(set_aside::of_results(&server.results, unknown));
     findings.extend(server.results.losses().findings());
-    let models = Arc::clone(&server.models);
-    match on_disk(move || models.list()).await? {
-        Ok(models) => findings.extend(models.iter().filter_map(Model::loss)),
-        Err(failure) => {
-            let remedy = "restart the daemon after that; until then it may evict no older blob";
-            findings.push(Finding::new(
-                pocketmesh_models_api::reasons::MODELS_DAMAGED,
-                failure.message,
-                remedy,
-            ));
-        }
-    }
+    let of_services = server.with_driver(|driver| driver.services().damage());
+    findings.extend(of_services.await?.await?);
     let store = server.store.clone();
     let kept = on_disk(move || store.damaged_kept()).await?;
     findings.extend(kept.into_iter().map(|blob| of_kept(&server.store, blob)));

@@ -5,7 +5,6 @@ use crate::{
     blobs::Exchange,
     compute::{
         followed::Prefix,
-        models::Models,
         proofs::ProofStore,
         results::{FilteredResults, ResultFilter, Results},
     },
@@ -38,7 +37,6 @@ pub struct ControlServer {
     pub event_loop: EventLoop,
     pub network: Handle,
     pub store: Store,
-    pub models: Arc<Models>,
     pub exchange: Exchange,
     /// Results, final and held.
     pub results: Results,
@@ -58,14 +56,13 @@ pub struct ControlServer {
 }
 
 impl ControlServer {
-    pub fn new(driver: &Driver, handles: Handles, models: Models) -> Self {
+    pub fn new(driver: &Driver, handles: Handles) -> Self {
         Self {
             home: handles.home,
             requests: handles.requests,
             event_loop: handles.event_loop,
             network: driver.network().clone(),
             store: handles.store,
-            models: Arc::new(models),
             exchange: driver.services().blobs.clone(),
             results: driver.compute().results().for_downloads(),
             proof_store: handles.proof_store,

@@ -73,14 +73,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         ..
     } = opened;
     let key = Arc::new(opened.key);
-    let (event_loop, service_receiver) = EventLoop::new(network.clone());
-    let direct = DirectRunner {
-        executor: Arc::clone(&opened.task_executor),
-        store: store.clone(),
-        event_loop: event_loop.clone(),
-        dedicated: opened.dedicated,
-    };
-    let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
+    let (runner, finished) = TaskRunner::new(Arc::clone(&opened.task_executor), store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
     let (native, saved) = NativeRuns::new(home.dir(), key.peer(), &store, &exchange, &runner);
     let runs = Runs::new(
@@ -96,6 +89,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let (compute, prepared) =
         Compute::new(store.clone(), exchange.clone(), runs, jobs, peer.jobs());
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
+    let (event_loop, service_receiver) = EventLoop::new(network.clone());
     let handles = Handles {
         home: Arc::new(Mutex::new(home.clone())),
         requests,
@@ -109,8 +103,14 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         network: network.clone(),
         gate,
         key: Arc::clone(&key),
+        runner: Arc::new(DirectRunner {
+            executor: opened.task_executor,
+            store: store.clone(),
+            event_loop: event_loop.clone(),
+            ends: compute.ends(),
+            dedicated: opened.dedicated,
+        }),
         event_loop,
-        runner: Arc::new(direct),
     };
     let settings = Settings::new(Arc::clone(&handles.home));
     let (device, ahead) = (opened.device, opened.ahead);

@@ -4,11 +4,14 @@ mod documents;
 mod grants;
 mod handlers;
 mod host;
+mod named;
+mod named_handlers;
 mod sides;
 
 use crate::{entries, shares};
 use futures::{FutureExt, future::BoxFuture};
-use pocketmesh_api::{Answer, Api};
+use named::NamedModels;
+use pocketmesh_api::{Answer, Api, Finding};
 use pocketmesh_device::Reason;
 use pocketmesh_home::Config;
 use pocketmesh_home::services::{Documents, ServiceData};
@@ -33,6 +36,7 @@ const STREAMS: StreamLimits = StreamLimits {
 
 /// This device as a holder of models, and as an asker.
 pub struct Models {
+    named: Arc<NamedModels>,
     sides: Arc<Sides>,
     shares: Shares,
     tasks: JoinSet<()>,
@@ -40,7 +44,9 @@ pub struct Models {
 
 impl Models {
     fn new(context: Context) -> Self {
+        let store = context.runner().store().clone();
         Self {
+            named: Arc::new(NamedModels::open(context.path(entries::NAMES), store)),
             shares: Shares::new(&context.path(entries::SHARING)),
             sides: Arc::new(Sides::new(context)),
             tasks: JoinSet::new(),
@@ -56,6 +62,7 @@ impl Service for Models {
                     folder: entries::BATCHES,
                     is_own: documents::is_document,
                 }),
+                named_blobs: named::blobs,
                 on_change: shares::upgrade,
                 ..ServiceData::new("models", entries::ALL)
             },
@@ -67,6 +74,8 @@ impl Service for Models {
     }
 
     fn register(&self, api: &mut Api) {
+        let runner = Arc::clone(&self.sides.host.runner);
+        named_handlers::register(api, Arc::clone(&self.named), runner);
         self.sides.host.lend(api.local());
         handlers::register(api, &self.sides);
         let documents = documents::Folder(self.sides.host.context.clone());
@@ -139,6 +148,11 @@ impl Service for Models {
             Ok(health)
         };
         check.boxed()
+    }
+
+    fn damage(&self) -> BoxFuture<'static, Answer<Vec<Finding>>> {
+        let named = Arc::clone(&self.named);
+        on_disk(move || named.damage()).boxed()
     }
 
     fn grants(&self, _: &Peer, _: &Config) -> Grants {

@@ -1,10 +1,24 @@
 //! What models keep in the data folder.
 
-use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore};
-use pocketmesh_models_api::reasons;
+use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_models_api::{Model, reasons};
 use pocketmesh_sharing::{Choices, Shares};
 
-pub const ALL: &[Entry] = &[BATCHES, SHARING];
+pub const ALL: &[Entry] = &[NAMES, BATCHES, SHARING];
+
+pub const NAMES: Entry = Entry {
+    name: "models.json",
+    contents: "the names of models, whose blobs are never evicted",
+    bound: "",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Replaced,
+    checks: &[Check {
+        files: "models.json",
+        read: read_json::<Vec<Model>>,
+        remedy: "remove it, and add your models again",
+    }],
+};
 
 pub const BATCHES: Entry = Entry {
     name: "batches/",

@@ -26,7 +26,7 @@ const HOLDERS: &[u8; 32] = b"pocketmesh holders of a model  1";
 
 pub struct Host {
     pub context: Context,
-    runner: Arc<dyn Runner>,
+    pub runner: Arc<dyn Runner>,
     /// The control API is made after the services.
     daemon: OnceLock<Local>,
 }

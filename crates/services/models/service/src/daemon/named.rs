@@ -1,45 +1,51 @@
 //! The owner's named models: a list in the data folder, whose blobs are pinned.
 //! specs/protocol/models.md §1.
 
-use super::pins;
+use crate::entries::NAMES;
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Code, Failure, Refusal};
+use pocketmesh_api::{Answer, Code, Failure, Finding, Refusal};
 use pocketmesh_blobs::Store;
-use pocketmesh_home::Home;
+use pocketmesh_host::runner::owner_of_named_blobs;
 use pocketmesh_io::{OnDamage, StateFile, now};
-use pocketmesh_models_api::{AddModel, Model};
+use pocketmesh_models_api::{AddModel, Model, reasons};
 use pocketmesh_types::{BlobId, Hash};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The list of models. Its file is the only state, so every method blocks on the disk.
-pub struct Models {
+pub struct NamedModels {
     file: StateFile<Vec<Model>>,
     store: Store,
     /// Held from reading the list to writing it.
     editing: Mutex<()>,
 }
 
-impl Models {
-    /// Pins the blobs of all models. A damaged list does not keep the daemon from its other work.
-    pub fn open(home: &Home, store: Store) -> Self {
+impl NamedModels {
+    /// Pins the blobs of all models. The daemon has reported a damaged list, and holds all blobs.
+    pub fn open(path: PathBuf, store: Store) -> Self {
         let models = Self {
-            file: list_file(home.models()),
+            file: list_file(path),
             store,
             editing: Mutex::default(),
         };
-        match models.read() {
-            Ok(list) => {
-                models.mark_named(&list);
-                for model in list {
-                    models.store.pin(model.blob, owner(&model.name));
-                }
-            }
-            Err(failure) => {
-                tracing::warn!("{failure}");
-                pins::hold_all_blobs(&models.store);
-            }
+        for model in models.read().into_iter().flatten() {
+            models.store.pin(model.blob, owner(&model.name));
         }
         models
+    }
+
+    /// The models whose weights the disk has lost, or else that it has lost the list.
+    pub fn damage(&self) -> Vec<Finding> {
+        match self.list() {
+            Ok(models) => models.iter().filter_map(Model::loss).collect(),
+            Err(failure) => {
+                let remedy = "restart the daemon after that; until then it may evict no older blob";
+                vec![Finding::new(
+                    reasons::MODELS_DAMAGED,
+                    failure.message,
+                    remedy,
+                )]
+            }
+        }
     }
 
     /// All models, sorted by name.
@@ -144,20 +150,22 @@ impl Models {
     }
 
     fn mark_named(&self, list: &[Model]) {
-        self.store.unpin_all(all_names());
+        self.store.unpin_all(owner_of_named_blobs());
         for model in list {
-            self.store.pin(model.blob, all_names());
+            self.store.pin(model.blob, owner_of_named_blobs());
         }
     }
 }
 
-/// Whether a blob is one of the owner's models. This reads no file.
-pub fn is_named(store: &Store, blob: BlobId) -> bool {
-    store.pinned_by(all_names()).contains(&blob)
-}
-
-fn all_names() -> Hash {
-    Hash::of(b"pocketmesh all named models")
+/// The blobs of the models in the data folder `dir`, with their descriptions.
+pub fn blobs(dir: &Path) -> Answer<Vec<(BlobId, String)>> {
+    let list = list_file(NAMES.path(dir))
+        .load()
+        .map_err(Failure::internal)?;
+    let described = list
+        .iter()
+        .map(|model| (model.blob, format!("model {}", model.name)));
+    Ok(described.collect())
 }
 
 fn list_file(path: PathBuf) -> StateFile<Vec<Model>> {
@@ -180,7 +188,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), 1 << 20).expect("a store");
         let blob = store.put(b"weights").expect("stored");
-        let models = Models {
+        let models = NamedModels {
             file: list_file(folder.path().join("absent/models.json")),
             store,
             editing: Mutex::default(),

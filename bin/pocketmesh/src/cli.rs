@@ -4,8 +4,6 @@ mod admission;
 pub mod aliases;
 mod bench;
 mod blob;
-#[cfg(feature = "chain")]
-pub mod chain;
 mod config;
 mod credit;
 mod exec;
@@ -28,6 +26,8 @@ pub use blob::Blob;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
+#[cfg(feature = "chain")]
+pub use credit::Price;
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
@@ -252,9 +252,10 @@ pub enum Command {
     /// of a client with a deposit there, can cash it.
     #[command(subcommand)]
     Wallet(Wallet),
+    /// Show what work costs on this mesh
     #[cfg(feature = "chain")]
-    #[command(flatten)]
-    OnChain(chain::Command),
+    #[command(subcommand)]
+    Price(Price),
     /// Check and export receipts; replay proofs of fraud
     #[command(subcommand)]
     Receipts(Receipts),

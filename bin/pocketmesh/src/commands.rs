@@ -9,8 +9,6 @@ mod backup;
 mod bench;
 mod blob;
 mod bootstrap;
-#[cfg(feature = "chain")]
-mod chain;
 mod config;
 mod custody;
 mod daemon;
@@ -29,6 +27,8 @@ mod mesh;
 mod native;
 mod open;
 mod peers;
+#[cfg(feature = "chain")]
+mod price;
 mod programs;
 mod provide;
 mod receipts;
@@ -37,7 +37,6 @@ mod restore;
 mod service;
 mod status;
 mod support;
-mod test_tokens;
 mod testnet;
 mod trust;
 mod upgrade;
@@ -105,7 +104,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Blob(command) => blob::dispatch(&context, command).await,
         Command::Wallet(command) => wallet::dispatch(&context, command).await,
         #[cfg(feature = "chain")]
-        Command::OnChain(command) => chain::dispatch(&context, command).await,
+        Command::Price(command) => price::dispatch(&context, command).await,
         Command::Receipts(command) => receipts::dispatch(&context, command).await,
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,

@@ -44,7 +44,16 @@ pub const ALL: &[Listed] = &[
     optional!("study": pocketmesh_study_service, ["studies"], [], ["study", "data"]),
     always::<Relay>(),
     always::<Custody>(),
-    always::<pocketmesh_node::chain::Chain>(),
+    // Without the feature `chain`, it has no commands, and only looks after its files.
+    Listed {
+        if_missing: None,
+        names: cfg_select! {
+            feature = "chain" => &["chain", "invest", "refer", "positions", "economy"],
+            _ => &[],
+        },
+        declaration: Some(pocketmesh_chain_service::DECLARATION),
+        commands: Some(pocketmesh_chain_service::COMMANDS),
+    },
     optional!("models": pocketmesh_models_service, ["models.json", "batches", "sharing"], [],
         ["model", "chat", "generate", "embed", "rerank", "classify", "api"]),
 ];

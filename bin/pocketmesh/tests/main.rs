@@ -2,6 +2,9 @@
 //! their settlement on a chain. A plain `cargo test` leaves them out: run `just e2e`.
 #![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
+#[cfg(feature = "chain")]
+#[path = "../../../crates/services/chain/service/tests/processes/mod.rs"]
+mod chain;
 mod cli;
 mod contract;
 mod harness;
@@ -21,7 +24,5 @@ mod storage;
 #[path = "../../../crates/runtime/sandbox/tests/zoo/text.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
 mod text;
-#[cfg(feature = "chain")]
-mod vault;
 
 use harness::{lone, member, pair, process, program, rig, scenes};

@@ -23,7 +23,19 @@ pub enum Wallet {
     Export,
     #[cfg(feature = "chain")]
     #[command(flatten)]
-    OnChain(super::chain::Wallet),
+    OnChain(pocketmesh_chain_service::args::Wallet),
+}
+
+/// `price`
+#[cfg(feature = "chain")]
+#[derive(Debug, Subcommand)]
+pub enum Price {
+    /// Compare this peer's receipts of the last day with the list prices of a cloud
+    Index {
+        /// What a token is worth in US dollars; without it, nothing is compared
+        #[arg(long, value_name = "DOLLARS")]
+        token_usd: Option<f64>,
+    },
 }
 
 /// `receipts`

@@ -83,10 +83,6 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         dedicated: args.dedicated,
         wrap_executor,
         services: crate::services::declarations(),
-        #[cfg(feature = "chain")]
-        chain: Some(super::chain::plugin::new(&context.dir)),
-        #[cfg(not(feature = "chain"))]
-        chain: None,
     };
     wait::survive_file_size_limit().map_err(Error::failed)?;
     let interrupted = wait::interrupted().map_err(Error::failed)?;

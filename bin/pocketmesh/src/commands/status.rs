@@ -1,6 +1,5 @@
 //! `status`: what the daemon is doing.
 
-mod chain;
 pub mod services;
 
 use super::provide::ignored_settings;
@@ -24,7 +23,7 @@ pub async fn show(context: &Context) -> Outcome {
         let services = services::lines(context).await;
         // For those lines, the daemon may have found that a keeper has gone.
         let status = context.client().call(GET_STATUS, ()).await?;
-        output::page(text(context, &status) + &services + &warnings(&status) + "\n")?;
+        output::page(text(context, &status) + &services + &warnings(context, &status) + "\n")?;
         if let Some(warning) = pocketmesh_cli::unsealed::warning(context) {
             output::note(format!("warning: {warning}"));
         }
@@ -69,7 +68,12 @@ fn text(context: &Context, status: &Status) -> String {
         addresses.join("\n           "),
         status.peers,
         reach::lines(status),
-        status.chain.as_ref().map(chain::lines).unwrap_or_default(),
+        String::from_iter(
+            context
+                .services
+                .iter()
+                .map(|service| service.network_lines(status))
+        ),
         if provide.active { "yes" } else { "no" },
         // Further tasks wait for a core.
         provide.running.min(provide.cores),
@@ -140,7 +144,7 @@ fn largest(jobs: &[JobSpace]) -> String {
 }
 
 /// Problems that the owner has to solve, one per line.
-fn warnings(status: &Status) -> String {
+fn warnings(context: &Context, status: &Status) -> String {
     let stopped = status
         .payments_stopped
         .as_ref()
@@ -171,7 +175,7 @@ fn warnings(status: &Status) -> String {
         .into_iter()
         .flatten()
         .chain(damage)
-        .chain(services::problems(status))
+        .chain(services::problems(context, status))
         .map(|line| format!("\n{}", one_line(&line)))
         .collect()
 }

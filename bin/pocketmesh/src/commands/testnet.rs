@@ -3,10 +3,10 @@
 mod invitation;
 mod trial;
 
-use super::test_tokens::{self, TestChain};
 use crate::cli::{Newcomer, Testnet};
 use crate::peers::mesh::{Mesh, Opening, Plan};
 use invitation::Invitation;
+use pocketmesh_chain_service::test_tokens::{self, TestChain};
 use pocketmesh_cli::{
     context::{Context, on_disk},
     format::{

@@ -2,6 +2,8 @@
 
 use crate::cli::Wallet;
 use pocketmesh_api::{ClientError, ServiceTurnover, Wallet as Accounts, wallet::GET_WALLET};
+#[cfg(feature = "chain")]
+use pocketmesh_chain_service::wallet_commands;
 use pocketmesh_cli::{
     context::{Context, on_disk},
     format::{
@@ -29,14 +31,14 @@ pub async fn dispatch(context: &Context, command: Wallet) -> Outcome {
         #[cfg(feature = "chain")]
         Wallet::OnChain(command) => {
             on_disk(context, move |context| {
-                super::chain::wallet::dispatch(context, command)
+                wallet_commands::dispatch(context, command)
             })
             .await
         }
         #[cfg(feature = "chain")]
         Wallet::History { last, chain: true } => {
             on_disk(context, move |context| {
-                super::chain::wallet::history(context, last)
+                wallet_commands::history(context, last)
             })
             .await
         }

@@ -439,7 +439,7 @@ impl Scene for Custody {
     }
 }
 
-/// A build may lack the chain, and must still look after its files. `vault.rs` settles on one.
+/// A build may lack the chain, and must still look after its files. Its own tests settle on one.
 pub struct Chain;
 
 impl Scene for Chain {

@@ -1,4 +1,4 @@
-//! One story for each service. The chain's is in `vault.rs`, because it needs a feature.
+//! One story for each service. The chain's is among its own tests, because it needs a feature.
 
 use crate::{
     pair::{Checked, Pair, eventually, require},

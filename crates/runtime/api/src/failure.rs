@@ -137,12 +137,6 @@ impl Code {
 }
 
 impl Failure {
-    /// The answer of a daemon that was built without the feature `chain`.
-    pub fn no_chain() -> Self {
-        let message = "this daemon knows no chain: build it with `--features chain`";
-        Self::new(Code::NotFound, message)
-    }
-
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self {
             code,

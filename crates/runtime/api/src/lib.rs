@@ -11,7 +11,6 @@
 pub mod attempt;
 pub mod blob;
 pub mod builtin;
-pub mod chain;
 pub mod client;
 pub mod config;
 pub mod custody;

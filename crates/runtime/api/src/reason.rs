@@ -4,7 +4,6 @@
 //! Scripts rely on the codes, so never rename one. A [`Finding`] carries its code as a string,
 //! because a client must accept the codes of later releases.
 
-pub mod chain;
 pub mod damage;
 pub mod debt;
 pub mod device;

@@ -1,6 +1,5 @@
 //! The state of the whole daemon at one moment.
 
-use crate::chain::ChainStatus;
 use crate::endpoint::Endpoint;
 use crate::{Cause, Finding, Rules};
 use pocketmesh_types::{JobId, Nat, NoBidReason, PeerId, PerGib, Price, Relayed};
@@ -41,9 +40,6 @@ pub struct Status {
     /// the most frequent reason first.
     #[serde(default)]
     pub why: Vec<Cause>,
-    /// Settlement in tokens, if this peer has joined a chain and this binary supports chains.
-    #[serde(default)]
-    pub chain: Option<ChainStatus>,
     #[serde(default)]
     pub native: crate::NativeStatus,
     #[serde(default)]

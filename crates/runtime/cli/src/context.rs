@@ -8,7 +8,7 @@ use crate::{
 use async_trait::async_trait;
 use clap::ArgMatches;
 use futures::future::LocalBoxFuture;
-use pocketmesh_api::{Client, ClientError, Status};
+use pocketmesh_api::{Client, ClientError, Status, status::ServiceProblem};
 use pocketmesh_home::{Home, layout::MESH_PASS};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{PeerId, text::quoted};
@@ -47,6 +47,16 @@ pub trait Commands: Sync {
 
     /// Runs one of them. `matches` are those of the root.
     async fn run(&self, context: &Context, matches: &ArgMatches) -> Outcome;
+
+    /// Its lines in `status` after those on the network. Each ends with a newline.
+    fn network_lines(&self, _status: &Status) -> String {
+        String::new()
+    }
+
+    /// Whether its lines in `status` tell of this problem, so that no warning has to.
+    fn shows(&self, _problem: &ServiceProblem) -> bool {
+        false
+    }
 
     /// Its lines in `status` among those on work for others. Each ends with a newline.
     fn work_lines(&self, _status: &Status) -> String {

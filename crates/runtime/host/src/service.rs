@@ -76,6 +76,10 @@ pub struct Declaration {
     /// The name that tells other peers of the service, and that its streams have. With a version of
     /// its own, it is part of the base. Without one, it needs an equal protocol number.
     pub protocol: &'static str,
+    /// Whether this build speaks the protocol. If not, the network refuses its streams.
+    pub is_announced: bool,
+    /// Whether a denied peer is cut off from its streams.
+    pub heeds_denials: bool,
     /// The most incoming streams that are served at once. Further ones are dropped.
     pub streams: StreamLimits,
     /// The service gives nothing before the first call of [`Service::enforce`].

@@ -4,8 +4,7 @@
 //! its effects and reports their results. Nothing here decides who works, which result is right, or
 //! what is owed.
 //!
-//! [`chain`] plugs into a running daemon. The other public modules need none: they read a data
-//! folder.
+//! The public modules need no daemon: they read a data folder.
 //!
 //! A module imports only those below it in this table. `crates/checks/tidy` reads it, and checks that.
 //!
@@ -55,5 +54,5 @@ pub use driver::LoopError;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::{chain, custody::Custody, relay::Relay};
+pub use services::{custody::Custody, relay::Relay};
 pub use views::{reasons, support, wallet};

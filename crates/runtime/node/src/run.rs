@@ -12,7 +12,7 @@ use crate::{
     device::Device,
     disk::{peers, recover::recover, upgrade},
     driver::{Opened, assemble},
-    services::{self, chain},
+    services,
 };
 use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_api::Listener;
@@ -61,8 +61,6 @@ pub struct Options {
     pub dedicated: bool,
     /// All services. The [relay](crate::Relay) and [custody](crate::Custody) must be among them.
     pub services: Vec<Declaration>,
-    /// Settles debts on a chain, if the owner joins one.
-    pub chain: Option<Arc<dyn chain::Plugin>>,
     /// For tests: changes how tasks are executed.
     pub wrap_executor: Option<WrapExecutor>,
 }
@@ -136,7 +134,7 @@ async fn start_and_serve(
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
     network_config.is_closed = recovered.peer.membership().is_some();
-    network_config.streams = services::protocols(&options.services, options.chain.is_some());
+    network_config.streams = services::protocols(&options.services);
     network_config.rules = device.network_rules(&recovered.peer, home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
@@ -166,7 +164,6 @@ async fn start_and_serve(
         recovered,
         dedicated: options.dedicated,
         services: options.services,
-        chain: options.chain,
     });
     let server = ControlServer::new(&driver, handles);
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();

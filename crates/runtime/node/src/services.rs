@@ -2,13 +2,11 @@
 //!
 //! The open mesh needs [`relay`] and [`custody`], so they are in this crate and in every list.
 
-pub mod chain;
 pub mod custody;
 mod inbox;
 pub mod relay;
 
 use crate::blobs::{self, Exchange};
-use chain::Plugin;
 use custody::Custody;
 use futures::{
     FutureExt,
@@ -34,11 +32,9 @@ use std::{any::Any, collections::BTreeSet, sync::Arc};
 const NUMBER: &str = "number";
 
 /// The names that the network accepts and announces.
-pub fn protocols(services: &[Declaration], has_chain: bool) -> Vec<&'static str> {
+pub fn protocols(services: &[Declaration]) -> Vec<&'static str> {
     let mut names = BTreeSet::from([NUMBER, blobs::PROTOCOL, sent::PROTOCOL]);
-    let announced = services
-        .iter()
-        .filter(|service| has_chain || service.data.name != "chain");
+    let announced = services.iter().filter(|service| service.is_announced);
     names.extend(announced.map(|service| service.protocol));
     names.into_iter().collect()
 }
@@ -63,30 +59,21 @@ struct Running {
 
 impl Services {
     /// Starts all services. They give nothing before the first call of [`enforce`](Self::enforce).
-    pub fn new(
-        services: &[Declaration],
-        shared: Shared,
-        blobs: Exchange,
-        plugin: Option<&Arc<dyn Plugin>>,
-    ) -> Self {
+    pub fn new(services: &[Declaration], shared: Shared, blobs: Exchange) -> Self {
         // A service may dial before the protocol has heard of the list.
         shared
             .gate
             .set_denied(&shared.home.lock().config().deny.requesters);
         let start = |&declaration: &Declaration| {
             let mut shared = shared.clone();
-            if declaration.data.name == "chain" {
-                // Its streams carry vouchers, and a denial cancels no debt in either direction.
+            if !declaration.heeds_denials {
                 shared.gate = Gate::default();
             }
             let context = Context::new(declaration.protocol, declaration.data.entries, shared);
             Running {
                 declaration,
                 inbox: Inbox::new(Arc::clone(&context.directory), declaration.streams),
-                service: match declaration.data.name {
-                    "chain" => Box::new(chain::Chain::new(context, plugin.cloned())),
-                    _ => (declaration.start)(context),
-                },
+                service: (declaration.start)(context),
             }
         };
         Self {
@@ -103,11 +90,6 @@ impl Services {
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut dyn Service> {
         self.running.iter_mut().map(|one| &mut *one.service)
-    }
-
-    pub fn chain(&self) -> Option<&chain::Chain> {
-        self.all()
-            .find_map(|(_, service)| (service as &dyn Any).downcast_ref())
     }
 
     pub fn custody(&self) -> &Custody {

@@ -3,12 +3,8 @@
 
 use pocketmesh_api::ClientError;
 use pocketmesh_api::fleet::GET_FLEET;
-use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_cli::{context::Context, output};
 use pocketmesh_types::PeerId;
-
-const TOWER: &str = "if this device is the tower of that peer, it still cashes its vouchers at \
-                     your cost: take the peer out of `chain watch-for`";
 
 /// Prints the warnings, even with `--quiet`. The denial holds whether or not the daemon answers.
 pub async fn warn(context: &Context, peer: PeerId) {
@@ -38,9 +34,6 @@ async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, Client
     let mut warnings = Vec::new();
     for service in &context.services {
         warnings.extend(service.denial_warnings(context, peer).await?);
-    }
-    if client.call(GET_STATUS, ()).await?.chain.is_some() {
-        warnings.push(TOWER.into());
     }
     Ok(warnings)
 }

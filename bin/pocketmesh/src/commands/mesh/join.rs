@@ -4,7 +4,7 @@ use super::entering::{self, Arrival};
 use super::{leave, lookup, members::is_alone, reply};
 use crate::cli::Join;
 use crate::commands::daemon::{self, Folder};
-use crate::commands::{identity, service, test_tokens, trust};
+use crate::commands::{identity, service, trust};
 use crate::peers::mesh::NETWORK;
 use pocketmesh_api::{
     Connect,
@@ -12,6 +12,7 @@ use pocketmesh_api::{
     peer::ADD_BOOTSTRAP,
     reason::mesh::LOOKUP_SILENT,
 };
+use pocketmesh_chain_service::test_tokens;
 use pocketmesh_cli::{
     context::{Context, on_disk},
     outcome::{Error, Exit, Outcome},

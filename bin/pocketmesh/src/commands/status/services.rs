@@ -12,11 +12,16 @@ pub async fn lines(context: &Context) -> String {
     text
 }
 
-/// The warnings about services. The lines about the chain have its own.
-pub fn problems(status: &Status) -> impl Iterator<Item = String> {
+/// The warnings about services. Those that a service shows in its own lines are left out.
+pub fn problems(context: &Context, status: &Status) -> impl Iterator<Item = String> {
     let problems = status.problems.iter();
     problems
-        .filter(|problem| problem.service != "chain")
+        .filter(|problem| {
+            !context
+                .services
+                .iter()
+                .any(|service| service.shows(problem))
+        })
         .map(|problem| {
             let gravity = if problem.is_failure {
                 "A FAILURE"

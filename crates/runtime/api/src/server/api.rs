@@ -27,7 +27,7 @@ const GET_DOCUMENT: Endpoint<(), Value> = Endpoint::get("/v1/openapi.json", "Get
 pub struct Api {
     router: Router<Local>,
     declarations: Vec<Declaration>,
-    in_status: Vec<Fields>,
+    in_status: Vec<(Fields, &'static str)>,
     handlers: Local,
     pub(super) gauges: Vec<Gauges>,
     pub(super) open_tunnel: Option<super::OpenTunnel>,
@@ -97,9 +97,9 @@ impl Api {
         self.router = std::mem::take(&mut self.router).route(path, on(method, serve));
     }
 
-    /// Adds the fields of `T` to the description of the daemon's status.
-    pub fn declare_in_status<T: schemars::JsonSchema>(&mut self) {
-        self.in_status.push(T::json_schema);
+    /// Adds the fields of `T` to the description of the daemon's status, `after` a field of the core.
+    pub fn declare_in_status<T: schemars::JsonSchema>(&mut self, after: &'static str) {
+        self.in_status.push((T::json_schema, after));
     }
 
     /// Adds to the metrics. Each scrape calls `read` with all handlers.

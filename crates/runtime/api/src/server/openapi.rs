@@ -132,13 +132,14 @@ impl Schemas {
         }
     }
 
-    fn add_to_status(&mut self, fields: Fields) {
+    fn add_to_status(&mut self, fields: Fields, after: &str) {
         let added = fields(&mut self.answers).to_value();
         let status = &mut self.answers.definitions_mut()["Status"];
         for (name, field) in added["properties"].as_object().into_iter().flatten() {
             status["properties"][name] = field.clone();
             if let Some(required) = status["required"].as_array_mut() {
-                required.push(name.as_str().into());
+                let before = required.iter().position(|field| field == after);
+                required.insert(before.map_or(0, |at| at + 1), name.as_str().into());
             }
         }
     }
@@ -173,14 +174,14 @@ fn add_maximum(schema: &mut Schema) {
 }
 
 /// The document that describes these requests.
-pub(super) fn document(declarations: &[Declaration], in_status: &[Fields]) -> Value {
+pub(super) fn document(declarations: &[Declaration], in_status: &[(Fields, &str)]) -> Value {
     let mut schemas = Schemas::new();
     let mut paths = json!({});
     for declaration in declarations {
         paths[declaration.path][&declaration.method] = operation(declaration, &mut schemas);
     }
-    for fields in in_status {
-        schemas.add_to_status(*fields);
+    for &(fields, after) in in_status {
+        schemas.add_to_status(fields, after);
     }
     paths[LOG_IN.path]["post"]["security"] = json!([]);
     let failure = json!({

@@ -12,7 +12,7 @@ use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES, M
 use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM, RERUN_JOB};
 use pocketmesh_api::*;
-use pocketmesh_api::{chain::GET_CHAIN_VIEW, held::FETCH_BLOB, reputation::LIST_REPUTATIONS};
+use pocketmesh_api::{held::FETCH_BLOB, reputation::LIST_REPUTATIONS};
 use pocketmesh_api::{submit::SUBMIT_JOB, wallet::GET_WALLET};
 use pocketmesh_types::{
     Auditors, BlobId, Credits, Direction, NoBidReason, PerGib, Policy, Price, Regime, Target,
@@ -311,8 +311,10 @@ async fn a_unique_prefix_is_as_good_as_an_id() {
 
 #[tokio::test]
 async fn no_parameter_can_change_the_rest_of_a_path() {
-    for name in ["about", "../status", "a b+c%2F?d=e#f", "{view}", "Köln"] {
-        crosses(GET_CHAIN_VIEW, name.into(), name.into(), Ok(None)).await;
+    const NAMED: Endpoint<endpoint::Path<records::ProofPath>, Option<String>> =
+        Endpoint::get("/v1/named/{name}", "");
+    for name in ["about", "../status", "a b+c%2F?d=e#f", "{name}", "Köln"] {
+        crosses(NAMED, name.into(), name.into(), Ok(None)).await;
     }
 }
 

@@ -167,7 +167,6 @@ pub fn status() -> Status {
         },
         rules: Rules::default(),
         why: Vec::new(),
-        chain: None,
         offers: Offers {
             heard: 3,
             bid: 2,

@@ -114,10 +114,6 @@ fn status_of(driver: &Driver, network: String) -> Status {
             reason: provide_reason(driver, &rules),
         },
         rules,
-        chain: driver
-            .services()
-            .chain()
-            .and_then(crate::services::chain::Chain::status),
         why: earning::causes(
             driver.peer(),
             &driver.observer().auctions,

@@ -13,7 +13,7 @@ use crate::{
     disk::{Disk, recover::Recovered},
     grants::{GrantFiles, removals::Removals},
     measures::Measuring,
-    services::{Services, chain::Plugin},
+    services::Services,
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
@@ -47,7 +47,6 @@ pub struct Opened {
     /// Whether the work of others need not wait for the owner's programs.
     pub dedicated: bool,
     pub services: Vec<pocketmesh_host::Declaration>,
-    pub chain: Option<Arc<dyn Plugin>>,
 }
 
 /// What the control API shares with the event loop.
@@ -130,12 +129,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         ),
         payments: Payments::new(key),
         compute,
-        services: Services::new(
-            &opened.services,
-            shared,
-            exchange.clone(),
-            opened.chain.as_ref(),
-        ),
+        services: Services::new(&opened.services, shared, exchange.clone()),
         rules: Enforcer::new(device, settings, network, exchange, executor, ahead),
         observer: Observer::default(),
         owner_log: OwnerLog::default(),

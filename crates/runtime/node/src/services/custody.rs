@@ -110,6 +110,8 @@ impl Service for Custody {
             data: ServiceData::new("custody", entries::ALL),
             reasons: &[],
             protocol: "custody",
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),
         }

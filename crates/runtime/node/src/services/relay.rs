@@ -170,6 +170,8 @@ impl Service for Relay {
             reasons: reason::relay::ALL,
             // It has no streams, but announcing it is part of the base.
             protocol: "relay/1",
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(0),
             start: |context| Box::new(Self::new(context)),
         }

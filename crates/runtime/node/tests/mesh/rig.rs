@@ -118,7 +118,6 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
         });
         let options = Options {
             services: vec![Relay::declaration(), Custody::declaration()],
-            chain: None,
             home: home.clone(),
             lock: lock_folder(home.dir()).await.expect("a free folder"),
             listen: Vec::from_iter(

@@ -86,13 +86,15 @@ impl Service for Exits {
             },
             reasons: reasons::ALL,
             protocol: Metered::Exit.name(),
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),
         }
     }
 
     fn register(&self, api: &mut Api) {
-        api.declare_in_status::<InStatus>();
+        api.declare_in_status::<InStatus>("trust");
         handlers::register(api, &self.proxies);
     }
 

@@ -68,6 +68,8 @@ impl Service for Models {
             },
             reasons: reasons::ALL,
             protocol: Metered::Model.name(),
+            is_announced: true,
+            heeds_denials: true,
             streams: STREAMS,
             start: |context| Box::new(Self::new(context)),
         }

@@ -71,6 +71,8 @@ impl Service for Sites {
             },
             reasons: reasons::ALL,
             protocol: Metered::Edge.name(),
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),
         }

@@ -89,6 +89,8 @@ impl Service for Storage {
             },
             reasons: reasons::ALL,
             protocol: "storage/1",
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),
         }

@@ -105,6 +105,8 @@ impl Service for Studies {
             },
             reasons: reasons::ALL,
             protocol: Metered::Study.name(),
+            is_announced: true,
+            heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
             start: |context| Box::new(Self::new(context)),
         }

@@ -170,9 +170,9 @@ mod tests {
         ["device.json", "damaged", "old", "damaged", ""],
         ["storage/kept/a/1", "new", "", "new", ""],
         ["studies/consents/a", "new", "", "", "new"],
-        ["chain/payees/a", "\"new\"", "", "\"new\"", ""],
-        ["chain/payees/b", "", "\"old\"", "\"old\"", ""],
-        ["chain/payees/c", "damaged", "\"old\"", "\"old\"", "damaged"],
+        ["lent.json", "{}", "", "{}", ""],
+        ["measures.json", "", "{}", "{}", ""],
+        ["addresses.json", "damaged", "[]", "[]", "damaged"],
         ["notes/a", "new", "old", "new", ""],
         ["notes/b", "", "old", "old", ""],
     ];

@@ -1,6 +1,6 @@
 //! The lines of `status` about the chain.
 
-use pocketmesh_api::chain::ChainStatus;
+use crate::api::ChainStatus;
 use pocketmesh_cli::format::terminal::one_line;
 use pocketmesh_types::text::count;
 

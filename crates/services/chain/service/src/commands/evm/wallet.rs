@@ -1,7 +1,7 @@
 //! The commands of `wallet` that concern tokens.
 
-use super::{act, events, open, show, utc};
-use crate::cli::chain::Wallet;
+use super::access::{act, events, open, show, utc};
+use crate::args::Wallet;
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::wallet::Action;

@@ -1,11 +1,12 @@
 //! `price index`: what this peer has paid and earned in the last day, beside a cloud's prices.
 
-use super::show;
+use crate::cli::Price;
 use pocketmesh_chain::prices::{Index, Usage};
 use pocketmesh_cli::{
-    context::Context,
+    context::{Context, on_disk},
     format::{quantity, table::Table},
-    outcome::{Error, Outcome},
+    outcome::{Error, Exit, Outcome},
+    output,
     system::wait,
 };
 use pocketmesh_node::credit::history::{self, Row};
@@ -14,8 +15,12 @@ use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Prints the index.
-pub fn index(context: &Context, token_usd: Option<f64>) -> Outcome {
+/// Runs the command.
+pub async fn dispatch(context: &Context, Price::Index { token_usd }: Price) -> Outcome {
+    on_disk(context, move |context| index(context, token_usd)).await
+}
+
+fn index(context: &Context, token_usd: Option<f64>) -> Outcome {
     if token_usd.is_some_and(|usd| !(usd.is_finite() && usd > 0.0)) {
         return Err(Error::usage("--token-usd must be more than 0"));
     }
@@ -33,9 +38,14 @@ pub fn index(context: &Context, token_usd: Option<f64>) -> Outcome {
             usage.add_rent(units, row.amount.0);
         }
     });
-    show(context, read.map(|_| usage.index(token_usd)), |index| {
-        text(index, token_usd.is_some())
-    })
+    read.map_err(Error::failed)?;
+    let index = usage.index(token_usd);
+    if context.json {
+        output::json(&index)?;
+    } else {
+        output::page(text(&index, token_usd.is_some()).trim_end())?;
+    }
+    Ok(Exit::Complete)
 }
 
 fn text(index: &Index, has_price: bool) -> String {

@@ -1,21 +1,24 @@
 //! Runs the chain's driver beside the daemon, and answers the dashboard.
 //! specs/protocol/chain.md §7, §9.
 
-use super::{EVENTS_WITHIN, open_in};
-use pocketmesh_api::{Answer, Code, Failure, chain::ChainStatus};
+use super::host::Host;
+use crate::{
+    api::ChainStatus,
+    wallet::{EVENTS_WITHIN, open_in},
+};
+use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_chain::driver::Driver;
 use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::unix_seconds;
 use pocketmesh_chain::wallet::{Wallet, WalletError, history::Movement};
+use pocketmesh_host::Context;
 use pocketmesh_io::{spawn, spawn_blocking};
-use pocketmesh_node::chain::{Daemon, Plugin};
 use pocketmesh_types::PeerId;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
-    path::Path,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -29,34 +32,32 @@ const WAITING_PER_PEER_MAX: usize = 64;
 /// The newest movements that the dashboard gets.
 const HISTORY_MAX: usize = 200;
 
-/// The plugin for the peer in this data folder. It notices when the owner joins a chain.
-pub fn new(data_dir: &Path) -> Arc<dyn Plugin> {
-    Arc::new(Settlement {
-        folder: Folder::of(data_dir),
-        waiting: Arc::default(),
-        status: Arc::default(),
-    })
-}
-
 /// A sender, and its bytes.
 type Message = (PeerId, Vec<u8>);
 
-#[derive(Clone)]
-struct Settlement {
+/// Settles a daemon's debts. It notices when the owner joins a chain.
+pub struct Settlement {
     folder: Folder,
-    waiting: Arc<Mutex<Vec<Message>>>,
-    status: Arc<Mutex<Option<ChainStatus>>>,
+    waiting: Mutex<Vec<Message>>,
+    status: Mutex<Option<ChainStatus>>,
 }
 
-impl Plugin for Settlement {
-    fn start(&self, daemon: Daemon) {
-        let this = self.clone();
+impl Settlement {
+    pub fn start(context: Context) -> Arc<Self> {
+        let settlement = Arc::new(Self {
+            folder: context.with_home(|home| Folder::of(home.dir())),
+            waiting: Mutex::default(),
+            status: Mutex::default(),
+        });
+        let this = Arc::clone(&settlement);
         let runtime = Handle::current();
         // Its own thread, because an endpoint may take many seconds.
-        spawn_blocking(move || runtime.block_on(this.run(daemon)));
+        spawn_blocking(move || runtime.block_on(this.run(Host(context))));
+        settlement
     }
 
-    fn on_message(&self, from: PeerId, bytes: Vec<u8>) {
+    /// Takes the message of a peer, or drops it.
+    pub fn on_message(&self, from: PeerId, bytes: Vec<u8>) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let of_peer = waiting.iter().filter(|(peer, _)| *peer == from).count();
         if waiting.len() < WAITING_MAX && of_peer < WAITING_PER_PEER_MAX {
@@ -64,17 +65,20 @@ impl Plugin for Settlement {
         }
     }
 
-    fn status(&self) -> Option<ChainStatus> {
+    /// `None` if this peer has joined no chain.
+    pub fn status(&self) -> Option<ChainStatus> {
         let status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
         status.clone()
     }
 
-    fn watched(&self) -> Vec<PeerId> {
+    /// The peers whose vouchers this one cashes as their tower. It blocks.
+    pub fn watched(&self) -> Vec<PeerId> {
         let settings = self.folder.settings();
         settings.map(|it| it.watch_for).unwrap_or_default()
     }
 
-    fn view(&self, name: &str) -> Answer<Option<Value>> {
+    /// It blocks, like [`act`](Self::act).
+    pub fn view(&self, name: &str) -> Answer<Option<Value>> {
         let settings = match self.folder.settings() {
             Err(FolderError::NotJoined) => return Ok(None),
             settings => settings.map_err(failure)?,
@@ -97,16 +101,14 @@ impl Plugin for Settlement {
         view.map(Some)
     }
 
-    fn act(&self, action: Value) -> Answer<Value> {
+    pub fn act(&self, action: Value) -> Answer<Value> {
         let invalid = |error: serde_json::Error| Failure::new(Code::Invalid, error.to_string());
         let action = serde_json::from_value(action).map_err(invalid)?;
         to_json(open_in(&self.folder).map_err(failure)?.act(action))
     }
-}
 
-impl Settlement {
     /// Runs rounds until the daemon stops.
-    async fn run(self, daemon: Daemon) -> Option<()> {
+    async fn run(&self, daemon: Host) -> Option<()> {
         let mut driver = None;
         let mut warned = String::new();
         loop {
@@ -152,7 +154,7 @@ impl Settlement {
     }
 
     /// Returns `None` once the daemon has stopped.
-    async fn round(&self, driver: &mut Driver, daemon: &Daemon) -> Option<()> {
+    async fn round(&self, driver: &mut Driver, daemon: &Host) -> Option<()> {
         let now = unix_seconds();
         let waiting =
             std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));

@@ -23,9 +23,6 @@ pub enum Command {
     /// Show who pays the fees on the chain, and who receives them
     #[command(subcommand)]
     Economy(Economy),
-    /// Show what work costs on this mesh
-    #[command(subcommand)]
-    Price(Price),
 }
 
 /// `chain`
@@ -258,15 +255,4 @@ pub enum Positions {
 pub enum Economy {
     /// Show the fees, how few clients pay them, and what packages and positions have received
     Report,
-}
-
-/// `price`
-#[derive(Debug, Subcommand)]
-pub enum Price {
-    /// Compare this peer's receipts of the last day with the list prices of a cloud
-    Index {
-        /// What a token is worth in US dollars; without it, nothing is compared
-        #[arg(long, value_name = "DOLLARS")]
-        token_usd: Option<f64>,
-    },
 }

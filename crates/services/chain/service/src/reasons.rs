@@ -1,6 +1,6 @@
 //! Why debts are not settled on the chain.
 
-use crate::declare;
+use pocketmesh_api::declare;
 
 declare! {
     SETTLEMENT_HELD = "settlement_held":

@@ -1,7 +1,7 @@
 //! `chain`: starts a devnet, deploys contracts, and joins a vault.
 
-use super::show;
-use crate::cli::chain::{self as cli, DevnetLimits, Terms};
+use super::access::show;
+use crate::args::{self, DevnetLimits, Terms};
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
 use pocketmesh_chain::contracts::Contracts;
 use pocketmesh_chain::devnet::{Devnet, Limits};
@@ -59,22 +59,22 @@ pub async fn devnet(context: &Context, port: u16, limits: DevnetLimits) -> Outco
 }
 
 /// Runs one of the other commands.
-pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
+pub fn dispatch(context: &Context, command: args::Chain) -> Outcome {
     let folder = Folder::of(&context.dir);
     let settings = match command {
-        cli::Chain::Join { vault, terms } => return join(context, Source::Vault(vault), terms),
-        cli::Chain::Deploy { treasury, terms } => {
+        args::Chain::Join { vault, terms } => return join(context, Source::Vault(vault), terms),
+        args::Chain::Deploy { treasury, terms } => {
             return join(context, Source::New { treasury }, terms);
         }
-        cli::Chain::Towers(list) => folder.settings().map(|old| Settings {
+        args::Chain::Towers(list) => folder.settings().map(|old| Settings {
             towers: list.peers,
             ..old
         }),
-        cli::Chain::WatchFor(list) => folder.settings().map(|old| Settings {
+        args::Chain::WatchFor(list) => folder.settings().map(|old| Settings {
             watch_for: list.peers,
             ..old
         }),
-        cli::Chain::Devnet { .. } => unreachable!("the caller runs a devnet"),
+        args::Chain::Devnet { .. } => unreachable!("the caller runs a devnet"),
     };
     let settings = settings.map_err(Error::failed)?;
     let saved = folder.save_settings(&settings);

@@ -2,8 +2,9 @@
 //!
 //! No text here may suggest a rate or an income without work: specs/guides/tokens.md §5.
 
-use super::{EVENTS_WITHIN, act, events, open, show, utc};
-use crate::cli::chain::{Invest, Positions, Refer};
+use super::access::{act, events, open, show, utc};
+use crate::args::{Invest, Positions, Refer};
+use crate::wallet::EVENTS_WITHIN;
 use pocketmesh_chain::contracts::{PACKAGES_DISCLOSURE, POSITIONS_DISCLOSURE, hash_of};
 use pocketmesh_chain::wallet::{
     Action, Wallet, WalletError, packages::Packages, positions::Auctions, referral::Referral,

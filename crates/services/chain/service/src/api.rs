@@ -1,7 +1,7 @@
 //! The requests about a chain. Their contents belong to an optional part of the daemon, so
 //! specs/protocol/chain.md §9 describes them instead of a schema.
 
-use crate::endpoint::{Endpoint, Json, Parameter, Path};
+use pocketmesh_api::endpoint::{Endpoint, Json, Parameter, Path};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,6 +15,14 @@ pub const ACT_ON_CHAIN: Endpoint<Json<Value>, Value> = Endpoint::post(
     "/v1/chain",
     "Send transactions, and wait until they are final",
 );
+
+/// The chain's part of the daemon's status.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+pub struct InStatus {
+    /// Settlement in tokens, if this peer has joined a chain and this binary supports chains.
+    #[serde(default)]
+    pub chain: Option<ChainStatus>,
+}
 
 /// How a daemon settles on its chain.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,16 +1,16 @@
 //! The test chain of a testnet, as `testnet --chain` and `join --chain` need it. Only a binary with
 //! the feature `chain` has one.
 
-#[cfg(feature = "chain")]
-pub use super::chain::testnet::{TestChain, enter};
-#[cfg(not(feature = "chain"))]
+#[cfg(feature = "evm")]
+pub use crate::commands::evm::testnet::{TestChain, enter};
+#[cfg(not(feature = "evm"))]
 pub use lacking::{TestChain, enter};
 
 use pocketmesh_cli::outcome::Error;
 
 /// Fails if this binary has no chain.
 pub fn require() -> Result<(), Error> {
-    if cfg!(feature = "chain") {
+    if cfg!(feature = "evm") {
         return Ok(());
     }
     Err(Error::usage(
@@ -19,7 +19,7 @@ pub fn require() -> Result<(), Error> {
     ))
 }
 
-#[cfg(not(feature = "chain"))]
+#[cfg(not(feature = "evm"))]
 mod lacking {
     use pocketmesh_cli::context::Context;
     use pocketmesh_cli::outcome::{Error, Exit, Outcome};

@@ -30,7 +30,7 @@ pub const PAYEES: Entry = Entry {
     }],
 };
 
-/// Their types belong to the plugin, which a build may lack. So the checks only read the syntax.
+/// Their types belong to `pocketmesh-chain`, which a build may lack. So the checks only read the syntax.
 pub const FILES: Entry = Entry {
     name: "chain/*",
     contents: "the payment key, the vault, and vouchers",

@@ -1,8 +1,7 @@
 //! The test chain of a testnet: serving it, and joining it with test tokens.
 
 use super::join::{self, Source};
-use super::open_in;
-use crate::cli::chain::Terms;
+use crate::{args::Terms, wallet::open_in};
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET};
 use pocketmesh_chain::devnet::Devnet;
 use pocketmesh_chain::folder::{self, Folder};

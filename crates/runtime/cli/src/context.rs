@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 use pocketmesh_api::{Client, ClientError, Status, status::ServiceProblem};
 use pocketmesh_home::{Home, layout::MESH_PASS};
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_types::{PeerId, text::quoted};
+use pocketmesh_types::{BlobId, PeerId, text::quoted};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -112,10 +112,26 @@ pub trait Commands: Sync {
         Ok(None)
     }
 
+    /// Finds a model for embeddings by its name. `None` if the service has no models.
+    async fn embedding_model(
+        &self,
+        _context: &Context,
+        _name: &str,
+    ) -> Result<Option<EmbeddingModel>, ClientError> {
+        Ok(None)
+    }
+
     /// Lets jobs read and write the files that it keeps.
     fn stored_files(&self) -> Option<&dyn StoredFiles> {
         None
     }
+}
+
+/// A model in the blob store that turns a text into numbers.
+pub struct EmbeddingModel {
+    pub name: String,
+    pub blob: BlobId,
+    pub dimensions: usize,
 }
 
 /// Files that are not on this disk, as values of `-i` and `-o`.

@@ -12,7 +12,6 @@ use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::Size;
 use pocketmesh_types::Output;
 use pocketmesh_types::tree::{self, Tree};
-use std::path::Path;
 pub use upload::hash;
 pub use walk::Placement;
 

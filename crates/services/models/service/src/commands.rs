@@ -9,13 +9,14 @@ use crate::args::Command;
 use async_trait::async_trait;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use futures::TryStreamExt;
+use pocketmesh_api::ClientError;
 use pocketmesh_cli::{
-    context::{Commands, Context},
+    context::{Commands, Context, EmbeddingModel},
     format::quantity::count,
     outcome::Outcome,
 };
 use pocketmesh_models_api::{
-    ModelKind,
+    LIST_MODELS, Model, ModelKind,
     sharing::{AnswerOf, GET_ANSWER_RECEIPT, LIST_SHARES},
 };
 
@@ -54,6 +55,20 @@ impl Commands for ModelCommands {
             )
         });
         lines.collect()
+    }
+
+    async fn embedding_model(
+        &self,
+        context: &Context,
+        name: &str,
+    ) -> Result<Option<EmbeddingModel>, ClientError> {
+        let models = context.client().call(LIST_MODELS, ()).await?;
+        let model = Model::find(&models, name, Some(ModelKind::Embed))?;
+        Ok(Some(EmbeddingModel {
+            name: model.name.clone(),
+            blob: model.blob,
+            dimensions: model.description.dimensions as usize,
+        }))
     }
 
     async fn task_receipt(&self, context: &Context, job: &str, line: u64) -> Option<Vec<u8>> {

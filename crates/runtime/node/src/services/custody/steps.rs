@@ -20,7 +20,6 @@ use pocketmesh_io::{
     atomic_file::{self, Access, PendingFile},
     now, spawn, spawn_blocking, this_binary,
 };
-use pocketmesh_local::sandbox::this_binary;
 use pocketmesh_types::{JobId, Output, PeerId, tree};
 use serde::{Deserialize, Serialize};
 use std::{

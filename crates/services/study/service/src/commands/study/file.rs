@@ -1,6 +1,6 @@
 //! Loads a study file, and the program, model and test data that it names.
 
-use pocketmesh_api::{Builtin, ClientError};
+use pocketmesh_api::Builtin;
 use pocketmesh_cli::{
     context::Context,
     format::terminal::one_line,
@@ -11,7 +11,6 @@ use pocketmesh_jobs::{
     input_files::InputFiles,
     script::{Packages, Script},
 };
-use pocketmesh_models_api::{LIST_MODELS, Model, ModelKind};
 use pocketmesh_study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,
@@ -73,13 +72,18 @@ fn test_data(path: &Path) -> Result<PathBuf, Error> {
 }
 
 async fn embedding(context: &Context, name: &str) -> Result<Embedding, Error> {
-    let models = context.client().call(LIST_MODELS, ()).await?;
-    let model = Model::find(&models, name, Some(ModelKind::Embed)).map_err(ClientError::from)?;
-    Ok(Embedding {
-        name: model.name.clone(),
-        blob: model.blob,
-        dimensions: model.description.dimensions as usize,
-    })
+    for service in &context.services {
+        if let Some(model) = service.embedding_model(context, name).await? {
+            return Ok(Embedding {
+                name: model.name,
+                blob: model.blob,
+                dimensions: model.dimensions,
+            });
+        }
+    }
+    Err(Error::usage(
+        "this build has no models: use a default build, or build with `--features models`",
+    ))
 }
 
 fn executable(path: &Path, args: &[String]) -> Result<Executable, Error> {

@@ -1,6 +1,6 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::{ControlServer, damage, pieces};
+use super::{ControlServer, damage, stream::pieces};
 use crate::{compute::pins, driver::Driver};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};

@@ -3,10 +3,12 @@
 //! A stream that ends without an error has sent a beginning of the job's true output. `run -o`
 //! relies on that, and does not hash what it has received.
 
-use super::pieces;
-use crate::compute::{
-    followed::Prefix,
-    results::{self, ResultFilter, Results},
+use crate::{
+    compute::{
+        followed::Prefix,
+        results::{self, ResultFilter, Results},
+    },
+    control::stream::pieces,
 };
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! The requests for invitations and replies, and the addresses in them.
 //! specs/protocol/membership.md §2.
 
-use super::{mesh::command_mesh, server::ControlServer};
+use super::server::ControlServer;
 use crate::views::members;
 use pocketmesh_api::mesh::{Invite, Meeting, MeshInvitation, MeshReply, Scope};
 use pocketmesh_api::{Answer, Code, Failure};
@@ -268,6 +268,13 @@ fn choose(mut addresses: Vec<&str>) -> Vec<Multiaddr> {
 
 fn invalid(reason: impl ToString) -> Failure {
     Failure::new(Code::Invalid, reason.to_string())
+}
+
+pub(super) async fn command_mesh(server: &ControlServer, command: Command) -> Answer<Reply> {
+    match server.command(command).await? {
+        Reply::Refused(reason) => Err(Failure::new(Code::Invalid, reason)),
+        reply => Ok(reply),
+    }
 }
 
 #[cfg(test)]

@@ -15,9 +15,6 @@ use std::{sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// The most streams of output. Each keeps one of the few connections of the API until its job ends.
-/// *Guess*.
-pub const LIVE_STREAMS_MAX: usize = 8;
 /// The time between two looks for new output. The end of a job is sent at once.
 const OUTPUT_EVERY: Duration = Duration::from_millis(50);
 /// The same for progress: each snapshot wakes the daemon and its client. `run --provisional` ends

@@ -4,7 +4,10 @@ use super::{
     invite::{exchange_replies, invite},
     server::ControlServer,
 };
-use crate::views::{health, members};
+use crate::{
+    control::invite::command_mesh,
+    views::{health, members},
+};
 use pocketmesh_api::mesh::{
     CHANGE_MESH, EXCHANGE_REPLIES, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
 };
@@ -87,11 +90,4 @@ async fn names(server: &ControlServer, (): ()) -> Answer<MemberNames> {
     server
         .with_driver(|driver| members::names(driver.peer()))
         .await
-}
-
-pub(super) async fn command_mesh(server: &ControlServer, command: Command) -> Answer<Reply> {
-    match server.command(command).await? {
-        Reply::Refused(reason) => Err(Failure::new(Code::Invalid, reason)),
-        reply => Ok(reply),
-    }
 }

@@ -1,11 +1,12 @@
 //! The standard output of each task by itself, in one stream for any number of tasks.
 
-use super::{ControlServer, handing_out, pieces};
+use super::{ControlServer, handing_out};
 use crate::{
     compute::{
         input_names::InputParts,
         results::{chain, stdout_of},
     },
+    control::stream::pieces,
     driver::Driver,
 };
 use pocketmesh_api::{Answer, Chunks, Code, Failure, ResultScope, result::OutputHead};
@@ -13,7 +14,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_host::answers::on_disk;
 use pocketmesh_local::input_paths::InputPaths;
 use pocketmesh_protocol::FinalTask;
-use pocketmesh_types::{JobId, JobSpec};
+use pocketmesh_types::{JobId, JobSpec, Output};
 use std::io::{self, BufRead, Cursor, Read};
 
 pub(super) async fn outputs(
@@ -26,7 +27,7 @@ pub(super) async fn outputs(
             .compute()
             .notes(&id)
             .map(|notes| notes.inputs.names());
-        let is_merged = super::results::reduced_output(driver, &id).is_some();
+        let is_merged = reduced_output(driver, &id).is_some();
         Some((spec, names.unwrap_or_default(), is_merged))
     };
     let (results, (spec, names, is_merged)) = handing_out::outputs(server, id, scope, look).await?;
@@ -81,4 +82,11 @@ fn with_head(
 fn refusal(code: Code, why: &str) -> Failure {
     let remedy = "fetch the result without --tag, --one-header and --named-outputs";
     Failure::new(code, format!("{why}: {remedy}"))
+}
+
+pub(super) fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
+    match driver.peer().jobs().reduction(id)?.outcome() {
+        Some(Ok(outcome)) => Some(outcome.stdout),
+        _ => None,
+    }
 }

@@ -2,11 +2,12 @@
 //! specs/protocol/leases.md §6.
 
 use super::{
-    live, pieces,
+    live,
     server::{ControlServer, ask},
 };
 use crate::{
     compute::results::{FilteredResults, ResultFilter, stdout_of},
+    control::stream::pieces,
     driver::Driver,
 };
 use futures::{StreamExt, TryStreamExt, stream};

@@ -1,10 +1,9 @@
 //! The requests for what a job has produced.
 
-use super::{
-    ControlServer, blobs, damage, files, handing_out, live, pieces, provisional, receipts,
-};
+use super::{ControlServer, blobs, damage, files, handing_out, live, provisional, receipts};
 use crate::{
     compute::results::FilteredResults,
+    control::{outputs::reduced_output, stream::pieces},
     driver::Driver,
     views::{detail, report::TaskLister},
 };
@@ -118,13 +117,6 @@ async fn read_report(server: &ControlServer, id: JobId, scope: ResultScope) -> A
             Failure::internal(error)
         }
     })
-}
-
-pub(super) fn reduced_output(driver: &Driver, id: &JobId) -> Option<Output> {
-    match driver.peer().jobs().reduction(id)?.outcome() {
-        Some(Ok(outcome)) => Some(outcome.stdout),
-        _ => None,
-    }
 }
 
 /// Streams the standard output of all tasks in task order.

@@ -13,8 +13,6 @@ use std::sync::Arc;
 
 /// The receipts of a larger job are seldom short enough, and would be gathered twice. *Guess*.
 const RECEIPTS_TASKS_MAX: u32 = 100;
-/// The most jobs that are submitted at once. Each takes a thread and some descriptors. *Guess*.
-pub const STARTS_MAX: usize = 32;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     let server = Arc::clone(server);

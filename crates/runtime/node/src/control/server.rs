@@ -1,6 +1,5 @@
 //! The server of the control API, and its access to the event loop.
 
-use super::{live::LIVE_STREAMS_MAX, run::STARTS_MAX};
 use crate::{
     blobs::Exchange,
     compute::{
@@ -22,6 +21,13 @@ use pocketmesh_sandbox::Executor;
 use pocketmesh_types::JobId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+/// The most jobs that are submitted at once. Each takes a thread and some descriptors. *Guess*.
+const STARTS_MAX: usize = 32;
+
+/// The most streams of output. Each keeps one of the few connections of the API until its job ends.
+/// *Guess*.
+const LIVE_STREAMS_MAX: usize = 8;
 
 /// Answers the control API.
 ///

@@ -1,11 +1,12 @@
 //! Single tasks of a job: what they read and wrote. Also how a job is released or removed.
 
-use super::{ControlServer, damage, handing_out, pieces};
+use super::{ControlServer, damage, handing_out};
 use crate::{
     compute::{
         parts::InputReader,
         results::{ResultFilter, stderr_end, stdout_of},
     },
+    control::stream::pieces,
     disk::retention::{self, Why},
     driver::Driver,
 };

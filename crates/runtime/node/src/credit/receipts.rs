@@ -18,8 +18,3 @@ pub(crate) use {
 mod tests;
 
 use pocketmesh_types::{JobId, Receipt};
-
-/// The job whose file has this receipt. Those for services are in the file of the id of all zeros.
-fn job_of(receipt: &Receipt) -> JobId {
-    receipt.tasks().map(|charge| charge.job).unwrap_or_default()
-}

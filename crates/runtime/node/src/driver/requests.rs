@@ -11,7 +11,7 @@ use crate::{
     disk::Disk,
     grants::{GrantFiles, removals::Offer},
     services::Services,
-    views::{detail::JobFacts, earnings, why::Observer},
+    views::{earnings, facts::JobFacts, why::Observer},
 };
 use pocketmesh_api::SetMode;
 use pocketmesh_home::Config;

@@ -4,10 +4,13 @@
 //! nothing in the data folder.
 
 mod check;
+mod error;
 
 use super::entry_of;
 use crate::compute::results::{NOTES, Results};
 use check::Promised;
+pub use error::BackupError;
+use error::at;
 use pocketmesh_home::services::Change;
 use pocketmesh_home::{
     Home, KeyError, journal_context,
@@ -57,23 +60,6 @@ impl Omission {
             .iter()
             .any(|path| has_files(path))
     }
-}
-
-/// Why there is no backup.
-#[derive(Debug, thiserror::Error)]
-pub enum BackupError {
-    #[error(
-        "failed to copy {path}: {error}; check the permissions, and the free space for the copy",
-        path = .0.display(),
-        error = .1
-    )]
-    Io(PathBuf, #[source] io::Error),
-    #[error("{0}; keep your earlier backups, and see `pocketmesh ledger audit`")]
-    Journal(#[from] journal::OpenError),
-    #[error(transparent)]
-    Key(#[from] KeyError),
-    #[error("the backup was stopped")]
-    Stopped,
 }
 
 /// What every backup leaves out.
@@ -258,8 +244,4 @@ impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
 fn has_files(path: &Path) -> bool {
     let mut inside = fs::read_dir(path).into_iter().flatten().flatten();
     path.is_file() || inside.any(|file| file.path().is_symlink() || has_files(&file.path()))
-}
-
-fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
-    move |error| BackupError::Io(path.into(), error)
 }

@@ -9,6 +9,7 @@ use crate::{
     views::{
         answer,
         estimate::{estimate, native_ms},
+        facts::JobFacts,
         job_transfer, promise, reasons, trust, wallet, warnings,
         workers::{self, count},
     },
@@ -42,23 +43,6 @@ const PAUSE: Duration = Duration::from_secs(5);
 const CHECKING_GROUPS_MIN: usize = 4;
 /// The most tasks of a job whose results are listed one by one.
 const LISTED_MAX: TaskIndex = 1000;
-
-/// What the description of a job reads.
-#[derive(Clone, Copy)]
-pub struct JobFacts<'a> {
-    pub peer: &'a Peer,
-    pub flows: &'a Flows,
-    /// For the notes on a job, and for whether its outputs find room.
-    pub compute: &'a Compute,
-    pub grants: &'a GrantFiles,
-    /// For why no peer is connected.
-    pub network: &'a Handle,
-    pub space: &'a DiskMonitor,
-    /// The storage quota that the owner has set, in bytes.
-    pub quota: u64,
-    /// The cores that the owner allows for own jobs.
-    pub cores: u16,
-}
 
 /// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
 pub fn state(jobs: &Jobs, id: &JobId) -> Option<JobState> {

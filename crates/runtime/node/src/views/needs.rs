@@ -1,7 +1,6 @@
 //! Why devices do not take the tasks of a native job, one by one. specs/protocol/native.md §4.
 
-use super::detail::JobFacts;
-use crate::compute::names::device_name;
+use crate::{compute::names::device_name, views::facts::JobFacts};
 use pocketmesh_api::{Finding, trust::Lender};
 use pocketmesh_home::Size;
 use pocketmesh_protocol::{

@@ -4,10 +4,12 @@
 //! limits of debt.
 
 pub(crate) mod debt;
+mod fate;
 pub(crate) mod requester;
 pub mod worker;
 
 use crate::compute::job_notes::of_end;
+pub use fate::Fate;
 use pocketmesh_api::{Finding, reason::job};
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_home::Size;
@@ -19,25 +21,6 @@ use pocketmesh_types::text::{count, span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 
 pub use pocketmesh_api::reason::{EXPLAIN, NOTHING};
-
-/// What became of one offer at one worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    Open,
-    /// The worker did not bid.
-    Refused(Refusal),
-    /// The requester has answered the bid.
-    Ranked(Standing),
-    Unanswered,
-    /// The answer does not follow from the disclosed bids.
-    Rigged,
-    /// The worker won, and gave up because its quota is full.
-    NoRoom,
-    /// The worker won, and could not fetch or compile the program.
-    NoProgram,
-    /// The worker won, and gave up because it was not paid.
-    Unpaid,
-}
 
 /// What a job waits for.
 pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {

@@ -8,7 +8,7 @@ use pocketmesh_ledger::{
     seats::{Seats, Taken},
 };
 use pocketmesh_types::{
-    Bytes, Charge, Credits, JobId, Lane, PaymentAck, PeerId, Statement, VoucherId, limits,
+    Bytes, Charge, Credits, JobId, Lane, PaymentAck, PeerId, Receipt, Statement, VoucherId, limits,
     merkle::Frontier, payment::Invalid,
 };
 use pocketmesh_wire::cbor;
@@ -153,7 +153,7 @@ impl Check {
         };
         let payee = opened.voucher.payee;
         let receipts = opened.receipts.iter().map(|(_, receipt)| receipt);
-        for receipt in receipts.filter(|receipt| super::job_of(receipt) == file.job) {
+        for receipt in receipts.filter(|receipt| job_of(receipt) == file.job) {
             let zero = Credits::default();
             let none = Paid {
                 payee,
@@ -201,7 +201,7 @@ impl Check {
             return Err(Fault::Parties);
         }
         let mut receipts = opened.receipts.iter();
-        if !receipts.any(|(_, receipt)| super::job_of(receipt) == file.job) {
+        if !receipts.any(|(_, receipt)| job_of(receipt) == file.job) {
             return Err(Fault::OtherJob);
         }
         let mut added = Credits::default();
@@ -296,4 +296,9 @@ pub(super) fn is_ack_of(ack: &PaymentAck, voucher: &Bytes) -> bool {
         }
         _ => false,
     })
+}
+
+/// The job whose file has this receipt. Those for services are in the file of the id of all zeros.
+pub(super) fn job_of(receipt: &Receipt) -> JobId {
+    receipt.tasks().map(|charge| charge.job).unwrap_or_default()
 }

@@ -4,6 +4,7 @@
 //! and the reader of the file checks them again.
 
 use super::{
+    check::job_of,
     file::{FILE_BYTES_MAX, File, Payment},
     tail::{Event, SinceSubmission},
 };
@@ -126,7 +127,7 @@ impl Gathered {
             .for_each(|(id, _)| frontier.push(id.0));
         self.open.remove(&lane);
         let mut receipts = opened.receipts.iter();
-        if receipts.any(|(_, receipt)| super::job_of(receipt) == job) {
+        if receipts.any(|(_, receipt)| job_of(receipt) == job) {
             self.open.insert(lane, self.payments.len());
             let record::Payment { receipts, voucher } = payment.clone();
             self.payments.push(Payment {

@@ -1,8 +1,8 @@
 //! Finds what a backup lacks, or has copied in a damaged state. specs/protocol/housekeeping.md §5.
 
-use super::{BackupError, at};
 use crate::{
     compute::results::{ResultFilter, Results, stream_blobs},
+    folder::backup::error::{BackupError, at},
     journal::{Entry, replay},
 };
 use pocketmesh_blobs::store::Inspection;

@@ -1,6 +1,6 @@
 //! Why other peers work for a job or do not, for the job's owner.
 
-use super::Fate;
+use crate::views::reasons::fate::Fate;
 use pocketmesh_api::{Finding, Reason, reason::neighbour};
 use pocketmesh_home::Size;
 use pocketmesh_types::{NoBidReason, UnixTime, factors::Comparison, limits, text::span};

@@ -1,6 +1,6 @@
 //! Why this device earns something or nothing, for its owner.
 
-use super::Fate;
+use crate::views::reasons::fate::Fate;
 use pocketmesh_api::{Finding, reason::offer};
 use pocketmesh_types::NoBidReason;
 use pocketmesh_wire::message::Standing;

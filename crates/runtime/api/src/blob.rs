@@ -1,6 +1,9 @@
 //! Blobs as they cross the socket: always streamed, never held in memory as a whole.
 
+mod chunks;
+
 use crate::endpoint::{Endpoint, Parameter, Path, Raw, Upload};
+pub use chunks::{CHUNK_BYTES, Chunk, Chunks};
 use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
 use schemars::JsonSchema;
@@ -15,17 +18,6 @@ pub const PUT_BLOB: Endpoint<Upload, Blob> =
 
 pub const GET_BLOB: Endpoint<Path<BlobPath>, Raw> =
     Endpoint::get("/v1/blobs/{id}", "Download a blob");
-
-/// A good size for a [`Chunk`]. Each costs a change of threads, and a few must fit into the cache.
-pub const CHUNK_BYTES: usize = 256 << 10;
-/// The header of a request that comes with a file in place of a body.
-pub(crate) const PASSED_FILE: &str = "pocketmesh-passed-file";
-
-/// One piece of a stream. Cloning and slicing it copies no bytes.
-pub type Chunk = axum::body::Bytes;
-
-/// The bytes of a blob or of a job's output, in order. The stream ends after its first error.
-pub type Chunks = BoxStream<'static, io::Result<Chunk>>;
 
 /// A blob that the daemon has stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,16 +1,22 @@
 //! The client's end of the socket.
 
+mod answer;
+mod error;
 mod outgoing;
 mod run;
 mod transport;
 
+pub(crate) use answer::json;
+pub use answer::{ANSWER_BYTES_MAX, LineReader, decode};
+pub use error::{ClientError, Reply};
 pub use outgoing::Outgoing;
 pub use run::Running;
-pub(crate) use transport::json;
-pub use transport::{ANSWER_BYTES_MAX, LineReader, decode};
 
-use crate::endpoint::{ClientInput, ClientOutput, Endpoint, Raw};
-use crate::{Blob, Failure, blob::PUT_BLOB};
+use crate::{
+    Blob, Failure,
+    blob::PUT_BLOB,
+    endpoint::{ClientInput, ClientOutput, Endpoint, Raw},
+};
 use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_types::PeerId;
 use std::fs::File;
@@ -40,34 +46,6 @@ pub struct Client {
     custodian: Option<PeerId>,
 }
 
-/// Why a request failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    #[error("no daemon is running for {0}: start it with `pocketmesh daemon --data-dir {0}`")]
-    NoDaemon(String),
-    #[error("the daemon of {0} belongs to another user: run this command as that user")]
-    NotOurs(String),
-    /// The request has had no effect.
-    #[error(
-        "the daemon of {0} is of another release: restart it with `pocketmesh stop --data-dir {0}`, \
-         and then `daemon --detach` or `service install`"
-    )]
-    OtherRelease(String),
-    /// The daemon refused the request or failed, and says why.
-    #[error(transparent)]
-    Failed(#[from] Failure),
-    #[error("the daemon did not answer within {} s: see its log", .0.as_secs())]
-    Slow(Duration),
-    #[error("the daemon closed the connection: {0}; see its log")]
-    BrokeOff(String),
-    /// The answer does not have the declared form.
-    #[error("the daemon's answer cannot be understood: {0}; is it the same build?")]
-    Foreign(String),
-}
-
-/// The result of a request.
-pub type Reply<T> = Result<T, ClientError>;
-
 impl Client {
     /// Creates a client of the daemon that listens on `socket`. `home` is the daemon's data folder,
     /// which error messages name.
@@ -96,7 +74,7 @@ impl Client {
         endpoint: Endpoint<I, O>,
         input: I::Given<'_>,
     ) -> BoxFuture<'_, Reply<O::Received>> {
-        let request = Outgoing::with(endpoint, input);
+        let request = request_with(endpoint, input);
         async move {
             let body = self.send(request?, None).await?;
             O::receive(body).await
@@ -112,12 +90,12 @@ impl Client {
         input: I::Given<'_>,
         file: &'a File,
     ) -> BoxFuture<'a, Reply<io::Result<()>>> {
-        let request = Outgoing::with(endpoint, input);
+        let request = request_with(endpoint, input);
         async move {
             let body = self.send(request?, Some(file)).await?;
             // The answer ends only when the daemon has written the whole file.
-            let answer = transport::collect(body, Duration::MAX).await?;
-            let reason: Option<String> = decode(&answer)?;
+            let bytes = answer::collect(body, Duration::MAX).await?;
+            let reason: Option<String> = decode(&bytes)?;
             Ok(reason.map(io::Error::other).map_or(Ok(()), Err))
         }
         .boxed()
@@ -129,4 +107,13 @@ impl Client {
         let request = Outgoing::new(PUT_BLOB);
         json(self.send(request, Some(file)).await?).await
     }
+}
+
+fn request_with<I: ClientInput, O>(
+    endpoint: Endpoint<I, O>,
+    input: I::Given<'_>,
+) -> Reply<Outgoing> {
+    let mut request = Outgoing::new(endpoint);
+    I::write(input, &mut request)?;
+    Ok(request)
 }

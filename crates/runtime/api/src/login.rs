@@ -1,6 +1,9 @@
 //! The secrets with which callers authenticate over HTTP. specs/protocol/api.md §7.
 
-use crate::endpoint::Endpoint;
+use crate::{
+    Secret,
+    endpoint::{Endpoint, Json},
+};
 use pocketmesh_types::{Hash, id::ParseError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -55,4 +58,23 @@ pub struct LoginLink {
     pub url: String,
     /// How long the link is valid if nobody uses it, in milliseconds.
     pub valid_ms: u64,
+}
+
+/// It alone needs no token.
+pub(crate) const LOG_IN: Endpoint<Json<LogIn>, LoggedIn> =
+    Endpoint::post("/v1/login", "Exchange the code of a link for a token");
+
+/// The request to log in.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LogIn {
+    /// The end of a login link.
+    pub(crate) code: Secret,
+}
+
+/// The answer to a login.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct LoggedIn {
+    /// A bearer token, valid until the daemon stops.
+    pub(crate) token: Secret,
 }

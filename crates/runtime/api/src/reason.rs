@@ -15,7 +15,9 @@ pub mod offer;
 pub mod relay;
 pub mod trust;
 
-use crate::Finding;
+use crate::{Finding, Reason};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// The next step if all is well, or if the reason passes by itself.
 pub const NOTHING: &str = "nothing to do";
@@ -88,4 +90,36 @@ macro_rules! declare {
         /// In the order of specs/reasons.md.
         pub const ALL: &[$crate::Reason] = &[$($name),+];
     };
+}
+
+/// One reason, with what to do about it. specs/reasons.md lists all of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Finding {
+    /// A machine-readable reason code, such as `on_battery`.
+    pub code: String,
+    /// One sentence for people.
+    pub text: String,
+    /// The next step for the owner of this device.
+    pub remedy: String,
+}
+
+impl Finding {
+    /// A finding whose sentence and next step both depend on the case.
+    pub fn new(reason: Reason, text: impl Into<String>, remedy: &str) -> Self {
+        Self {
+            code: reason.code().into(),
+            text: text.into(),
+            remedy: remedy.into(),
+        }
+    }
+
+    /// Whether it has the code of `reason`. A code of a later release matches no reason.
+    pub fn is(&self, reason: Reason) -> bool {
+        self.code == reason.code()
+    }
+
+    /// Whether it has the code of one of `reasons`.
+    pub fn is_any(&self, reasons: &[Reason]) -> bool {
+        reasons.iter().any(|&reason| self.is(reason))
+    }
 }

@@ -2,8 +2,12 @@
 //!
 //! None of these requests changes a decision.
 
-use crate::endpoint::{Endpoint, Job, Json, Query};
-use crate::{Grid, GridRange, Market, Reason, TaskSeats, task::Task};
+use crate::{
+    Grid, GridRange, Market, Reason, TaskSeats,
+    endpoint::{Endpoint, Job, Json, Query},
+    reason::Finding,
+    task::Task,
+};
 use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -31,38 +35,6 @@ pub const PING: Endpoint<Json<Ping>, Pong> = Endpoint::post(
     "/v1/peers/ping",
     "Measure one round trip to a connected peer",
 );
-
-/// One reason, with what to do about it. specs/reasons.md lists all of them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Finding {
-    /// A machine-readable reason code, such as `on_battery`.
-    pub code: String,
-    /// One sentence for people.
-    pub text: String,
-    /// The next step for the owner of this device.
-    pub remedy: String,
-}
-
-impl Finding {
-    /// A finding whose sentence and next step both depend on the case.
-    pub fn new(reason: Reason, text: impl Into<String>, remedy: &str) -> Self {
-        Self {
-            code: reason.code().into(),
-            text: text.into(),
-            remedy: remedy.into(),
-        }
-    }
-
-    /// Whether it has the code of `reason`. A code of a later release matches no reason.
-    pub fn is(&self, reason: Reason) -> bool {
-        self.code == reason.code()
-    }
-
-    /// Whether it has the code of one of `reasons`.
-    pub fn is_any(&self, reasons: &[Reason]) -> bool {
-        reasons.iter().any(|&reason| self.is(reason))
-    }
-}
 
 /// One reason why this device earns what it does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,13 +1,15 @@
 //! Builds a request from its declaration and the caller's values.
 
-use super::{ClientError, Reply};
-use crate::endpoint::{ClientInput, Endpoint};
+use crate::{
+    client::error::{ClientError, Reply},
+    endpoint::Endpoint,
+};
 use axum::{body::Body, http::Method};
 use serde::Serialize;
 use serde_json::Value;
 use std::time::Duration;
 
-/// A request to which a [`ClientInput`] writes itself.
+/// A request to which a [`ClientInput`](crate::endpoint::ClientInput) writes itself.
 pub struct Outgoing {
     pub(super) method: Method,
     /// With the query.
@@ -24,15 +26,6 @@ impl Outgoing {
             within: endpoint.within,
             body: Body::empty(),
         }
-    }
-
-    pub(super) fn with<I: ClientInput, O>(
-        endpoint: Endpoint<I, O>,
-        input: I::Given<'_>,
-    ) -> Reply<Self> {
-        let mut request = Self::new(endpoint);
-        I::write(input, &mut request)?;
-        Ok(request)
     }
 
     pub(crate) fn json(&mut self, value: &impl Serialize) -> Reply<()> {

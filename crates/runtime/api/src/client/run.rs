@@ -1,10 +1,15 @@
 //! The request that runs a job in one round trip.
 
-use super::{Client, ClientError, Reply};
-use crate::run::{RUN_JOB, RunLine};
-use crate::{RunJob, RunResult, Start, Update};
-use futures::StreamExt;
-use futures::stream::{BoxStream, Fuse};
+use super::Client;
+use crate::{
+    RunJob, RunResult, Start, Update,
+    client::error::{ClientError, Reply},
+    run::{RUN_JOB, RunLine},
+};
+use futures::{
+    StreamExt,
+    stream::{BoxStream, Fuse},
+};
 
 /// The rest of the answer to [`Client::run`]. The job continues if this is dropped.
 pub struct Running(Fuse<BoxStream<'static, Reply<RunLine>>>);

@@ -1,9 +1,13 @@
 //! What a request carries. Each kind of input can describe itself, be read by the server, and be
 //! written by the client.
 
-use crate::client::{Outgoing, Reply};
-use crate::server::{BYTES, Binary, Incoming, JSON, Operation};
-use crate::{Answer, Chunks, Code, Failure, Local, job::LIST_JOBS};
+use crate::{
+    Answer, Chunks, Code, Failure, Local,
+    client::{Outgoing, Reply},
+    headers::{BYTES, JSON},
+    job::LIST_JOBS,
+    server::{Binary, Incoming, Operation},
+};
 use axum::body::Body;
 use pocketmesh_types::{JobId, text::excerpt};
 use schemars::JsonSchema;

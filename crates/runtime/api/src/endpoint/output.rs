@@ -1,15 +1,20 @@
 //! What a request answers. Each kind of output can describe itself, be sent by the server, and be
 //! received by the client.
 
-use crate::client::{self, Reply};
-use crate::server::{BYTES, Binary, JSON, Operation, only_header};
-use crate::{Chunks, Code, Failure, failure::Problem};
-use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::{IntoResponse, Response, Sse, sse::Event};
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
+use crate::{
+    Chunks, Code, Failure,
+    client::{LineReader, Reply, json},
+    failure::Problem,
+    headers::{BYTES, JSON, only_header},
+    server::{Binary, Operation},
+};
+use axum::{
+    Json,
+    body::Body,
+    http::{HeaderMap, StatusCode, header},
+    response::{IntoResponse, Response, Sse, sse::Event},
+};
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{io, marker::PhantomData};
@@ -65,7 +70,7 @@ impl<T: DeserializeOwned + JsonSchema + 'static> ClientOutput for T {
     type Received = T;
 
     async fn receive(body: Body) -> Reply<T> {
-        client::json(body).await
+        json(body).await
     }
 }
 
@@ -127,7 +132,7 @@ impl<T: DeserializeOwned + 'static, const BYTES_MAX: usize> ClientOutput for Lin
     type Received = BoxStream<'static, Reply<T>>;
 
     async fn receive(body: Body) -> Reply<Self::Received> {
-        Ok(client::LineReader::new(body, BYTES_MAX).values())
+        Ok(LineReader::new(body, BYTES_MAX).values())
     }
 }
 

@@ -2,10 +2,14 @@
 
 use super::{
     Incoming,
-    openapi::{self, Declaration, Fields},
+    local::{AnyHandler, Local},
+    openapi::{self, Declaration},
 };
-use crate::endpoint::{Endpoint, Input, Output};
-use crate::{Answer, Code, Failure};
+use crate::{
+    Answer, Code, Failure,
+    endpoint::{Endpoint, Input, Output},
+    server::operation::Fields,
+};
 use axum::{
     Router,
     extract::{Request, State},
@@ -159,13 +163,6 @@ where
 type Boxed<I, O> = Arc<dyn Fn(<I as Input>::Read) -> Answering<O> + Send + Sync>;
 type Answering<O> = BoxFuture<'static, Answer<<O as Output>::Served>>;
 type Serve = Arc<dyn Fn(Incoming) -> BoxFuture<'static, Answer<Response>> + Send + Sync>;
-
-/// Calls handlers within the daemon, without HTTP and without JSON.
-#[derive(Clone, Default)]
-pub struct Local(Arc<HashMap<(Method, &'static str), AnyHandler>>);
-
-/// Holds the [`Boxed`] of one request.
-type AnyHandler = Arc<dyn Any + Send + Sync>;
 
 impl Local {
     /// Fails with [`Code::NotFound`] if the request has no handler.

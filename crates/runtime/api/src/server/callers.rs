@@ -3,7 +3,11 @@
 //! Each port counts them apart from the socket's, so nobody can lock the command line out through
 //! it. It sets no timer while it is idle.
 
-use super::{CALLERS_MAX, GRACE, serve_connection};
+use crate::server::{
+    connection::{GRACE, serve_connection},
+    places::CALLERS_MAX,
+    port::Authorized,
+};
 use axum::{Router, extract::Request, http::Extensions};
 use pocketmesh_io::Listener;
 use std::sync::{
@@ -48,15 +52,6 @@ pub(super) fn note_token(request: &Request) {
         flag.store(true, Ordering::Relaxed);
     }
 }
-
-/// Whether a request came over TCP.
-pub(super) fn carried(request: &Request) -> bool {
-    request.extensions().get::<Authorized>().is_some()
-}
-
-/// Whether a connection has shown a token. Its request has this as an extension.
-#[derive(Clone, Default)]
-struct Authorized(Arc<AtomicBool>);
 
 /// The open connections.
 struct Callers {

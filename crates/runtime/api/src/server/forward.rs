@@ -1,7 +1,11 @@
 //! Passes requests of the socket on to the daemon of a custodian. specs/protocol/custody.md.
 
-use super::{Api, only_header, places, serve_connection};
-use crate::{Answer, Code, Failure};
+use super::places;
+use crate::{
+    Answer, Code, Failure,
+    headers::{CUSTODIAN, only_header},
+    server::connection::serve_connection,
+};
 use axum::{
     body::Body,
     extract::{Request, State},
@@ -16,22 +20,14 @@ use pocketmesh_types::PeerId;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// The header that names the custodian.
-pub(crate) const CUSTODIAN: HeaderName = HeaderName::from_static("pocketmesh-custodian");
-
 /// A stream between two daemons.
 pub trait Tunnel: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Tunnel for T {}
 
-/// Opens a stream that [`serve_tunnel`] answers at a custodian.
+/// Opens a stream that [`serve_tunnel`](super::serve_tunnel) answers at a custodian.
 pub type OpenTunnel =
     Arc<dyn Fn(PeerId) -> BoxFuture<'static, Answer<Box<dyn Tunnel>>> + Send + Sync>;
-
-/// Answers one request that another daemon has passed on.
-pub async fn serve_tunnel(tunnel: impl Tunnel, api: Api) {
-    serve_connection(tunnel, api.into_router(), Extensions::new(), None).await;
-}
 
 pub(super) async fn redirect(
     State(open): State<Option<OpenTunnel>>,

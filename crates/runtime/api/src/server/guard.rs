@@ -2,11 +2,12 @@
 //!
 //! Every user of the machine can reach the port, and so can every page in the owner's browser.
 
-use super::{
-    login::{LOG_IN, Logins},
-    metrics, only_header,
+use super::{login::Logins, metrics};
+use crate::{
+    Answer, Code, Failure, Secret,
+    headers::only_header,
+    login::{CREATE_LOGIN_LINK, LOG_IN},
 };
-use crate::{Answer, Code, Failure, Secret, login::CREATE_LOGIN_LINK};
 use axum::{
     body::HttpBody,
     extract::Request,

@@ -1,11 +1,19 @@
 //! Reads the parts of a request, within bounds on size and time.
 
-use super::{BYTES, JSON, Local, callers, models, only_header, places};
-use crate::{Answer, Chunk, Chunks, Code, Failure};
-use axum::RequestExt;
-use axum::body::{Body, BodyDataStream};
-use axum::extract::{Path, Request};
-use axum::http::{HeaderMap, header};
+use super::{
+    Local, places,
+    port::{Authorized, ForModels},
+};
+use crate::{
+    Answer, Chunk, Chunks, Code, Failure,
+    headers::{BYTES, JSON, only_header},
+};
+use axum::{
+    RequestExt,
+    body::{Body, BodyDataStream},
+    extract::{Path, Request},
+    http::{HeaderMap, header},
+};
 use futures::{FutureExt, StreamExt, future, future::BoxFuture, stream};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -109,8 +117,9 @@ impl Incoming {
     /// send JSON or raw bytes without a CORS preflight, and the daemon refuses all of those.
     fn take_body(&mut self, media_type: &str) -> Answer<Body> {
         let stated = self.content_type().split(';').next().unwrap_or_default();
+        let marks = self.request.extensions();
         // Ollama's users send JSON with `curl -d`. That port has its own check of pages.
-        let is_checked = callers::carried(&self.request) && !models::carried(&self.request);
+        let is_checked = marks.get::<Authorized>().is_some() && marks.get::<ForModels>().is_none();
         if is_checked && !stated.trim().eq_ignore_ascii_case(media_type) {
             let message = format!("the body has a wrong type: send `Content-Type: {media_type}`");
             return Err(Failure::new(Code::MediaType, message));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Idle connections must leave most places on the socket to other callers.
-const KEPT_MAX: usize = super::CALLERS_MAX / 4;
+const KEPT_MAX: usize = crate::server::places::CALLERS_MAX / 4;
 /// `Connection: keep-alive` would not do: released clients send it, and rely on our closing.
 const HEADER: &[u8] = b"\r\npocketmesh-keep-alive:";
 

@@ -4,8 +4,11 @@
 //! because a browser sends cookies to every port of a host.
 
 use super::Api;
-use crate::endpoint::{Endpoint, Json};
-use crate::{Answer, Code, Failure, LoginLink, Secret, login::CREATE_LOGIN_LINK};
+use crate::{
+    Answer, Code, Failure, LoginLink, Secret,
+    endpoint::{Endpoint, Json},
+    login::{CREATE_LOGIN_LINK, LOG_IN, LogIn, LoggedIn},
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -14,29 +17,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// It alone needs no token.
-pub(super) const LOG_IN: Endpoint<Json<LogIn>, LoggedIn> =
-    Endpoint::post("/v1/login", "Exchange the code of a link for a token");
-
 /// Time enough to copy a link to a browser. *Guess*.
 const CODE_VALID_MS: u64 = 5 * 60_000;
 /// The most logins, used or not. A further one ends the oldest.
 const LOGINS_MAX: usize = 256;
-
-/// The request to log in.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct LogIn {
-    /// The end of a login link.
-    code: Secret,
-}
-
-/// The answer to a login.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct LoggedIn {
-    /// A bearer token, valid until the daemon stops.
-    token: Secret,
-}
 
 /// `logins` is `None` if the daemon has no port.
 pub(super) fn register(api: &mut Api, logins: Option<Arc<Logins>>) {

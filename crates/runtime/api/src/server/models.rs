@@ -3,12 +3,15 @@
 //! It may listen beyond loopback, and pages of other origins may call it. It needs no check of the
 //! host's name, because a page gains nothing by DNS rebinding without the key.
 
-use super::{callers, guard, only_header};
-use crate::{Answer, Code, Failure, Secret};
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Method, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use axum::{Json, Router, middleware::map_response};
+use super::{callers, guard};
+use crate::{Answer, Code, Failure, Secret, headers::only_header, server::port::ForModels};
+use axum::{
+    Json, Router,
+    extract::{Request, State},
+    http::{HeaderValue, Method, StatusCode, header},
+    middleware::map_response,
+    response::{IntoResponse, Response},
+};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use serde_json::json;
@@ -32,10 +35,6 @@ struct Rules {
     origins: Vec<String>,
 }
 
-/// A request of this port has this as an extension.
-#[derive(Clone)]
-struct ForModels;
-
 impl ModelPort {
     /// Must be called inside a tokio runtime.
     pub fn bind(address: SocketAddr, key: Secret, origins: Vec<String>) -> io::Result<Self> {
@@ -57,11 +56,6 @@ impl ModelPort {
             .with_state((Arc::new(self.rules), api));
         callers::serve(self.listener, router, shutdown).await;
     }
-}
-
-/// Whether a request came over this port.
-pub(super) fn carried(request: &Request) -> bool {
-    request.extensions().get::<ForModels>().is_some()
 }
 
 /// The answer to a failed request of Ollama's clients, which expect a text as the error.

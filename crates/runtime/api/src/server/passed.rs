@@ -1,7 +1,14 @@
 //! Files that a caller passes over the socket in place of a body. specs/protocol/api.md §1.
 
-use super::{HEAD_TIMEOUT, KeptConnections, places::Place, serve_connection};
-use crate::{Chunk, Code, Failure, blob::PASSED_FILE};
+use super::places::Place;
+use crate::{
+    Chunk, Code, Failure,
+    headers::PASSED_FILE,
+    server::{
+        connection::{HEAD_TIMEOUT, serve_connection},
+        kept::KeptConnections,
+    },
+};
 use axum::{
     Router,
     body::Body,

@@ -3,12 +3,15 @@
 //! A caller that waits for a job may stay for days. So it moves to a place of another kind, and
 //! requests such as `status` or `job stop` still find room.
 
-use super::CALLERS_MAX;
 use crate::{Answer, Code, Failure};
 use axum::extract::Request;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The number of connections served at once on each port, and on the socket besides those that
+/// [wait](places). Further ones stay in the kernel's queue. Each may hold a file and a few buffers.
+pub(super) const CALLERS_MAX: usize = 128;
 
 /// The most callers that wait at once. *Guess*: more than `make -j` starts on a large machine.
 const WAITING_MAX: u64 = 1024;

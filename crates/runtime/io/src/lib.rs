@@ -52,7 +52,7 @@ mod words;
 
 pub use activity::{Activity, STALL_TIMEOUT};
 pub use binary::this_binary;
-pub use clock::now;
+pub use clock::{day_of, now};
 pub use folder::Folder;
 pub use framed::{BoxStream, Framed, Framing, Stream, Width};
 pub use in_flight::{InFlight, Permit};

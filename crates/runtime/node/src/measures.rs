@@ -5,9 +5,8 @@ pub mod atlas;
 
 use crate::credit::sellers::Sellers;
 use atlas::Atlas;
-use pocketmesh_exit::log::day_of;
 use pocketmesh_home::{Home, layout};
-use pocketmesh_io::{OnDamage, StateFile, now};
+use pocketmesh_io::{OnDamage, StateFile, day_of, now};
 use pocketmesh_protocol::{
     Peer,
     measures::{Input, Saved},

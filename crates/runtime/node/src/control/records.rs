@@ -12,9 +12,8 @@ use pocketmesh_api::{
     Answer, Api, Chunks, Code, Failure, ProofFile, RecentPayments, Reputation, Wallet,
 };
 use pocketmesh_api::{reputation::LIST_REPUTATIONS, wallet::GET_WALLET};
-use pocketmesh_exit::log::day_of;
 use pocketmesh_host::answers::in_pieces;
-use pocketmesh_io::{now, spawn_blocking};
+use pocketmesh_io::{day_of, now, spawn_blocking};
 use std::{fmt::Display, sync::Arc};
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {

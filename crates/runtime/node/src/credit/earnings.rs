@@ -2,8 +2,8 @@
 
 use super::{ReadError, open_unchecked, owner, scan};
 use crate::credit::sum;
-use pocketmesh_exit::log::day_of;
 use pocketmesh_home::Home;
+use pocketmesh_io::day_of;
 use pocketmesh_ledger::Entry;
 use pocketmesh_protocol::support::GIFT_PRICE;
 use pocketmesh_types::{Charge, Credits, PeerId, Service, UnitPrice};

@@ -1,6 +1,7 @@
 //! Who went where and when: a file for each day, with a line of JSON for each connection.
 
 use crate::Refusal;
+use pocketmesh_io::day_of;
 use pocketmesh_types::{PeerId, UnixTime, rental::DAY};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -27,11 +28,6 @@ pub struct Entry {
     /// The address that was dialled.
     pub address: Option<IpAddr>,
     pub refused: Option<Refusal>,
-}
-
-/// The whole days since 1970, in UTC.
-pub fn day_of(time: UnixTime) -> u64 {
-    time.0 / DAY.as_millis() as u64
 }
 
 /// The files with their days, the oldest first.

@@ -24,7 +24,7 @@ use pocketmesh_host::{
     Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits,
     admission::Admitted, answers::on_disk,
 };
-use pocketmesh_io::now;
+use pocketmesh_io::{day_of, now};
 use pocketmesh_protocol::services::Effect as ServiceEffect;
 use pocketmesh_protocol::{Peer, services::exit::Effect};
 use pocketmesh_types::PeerId;
@@ -99,7 +99,7 @@ impl Service for Exits {
     }
 
     fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
-        let today = log::day_of(now());
+        let today = day_of(now());
         if std::mem::replace(&mut self.pruned, today) != today
             && let Err(error) = log::prune(&self.folder, today)
         {

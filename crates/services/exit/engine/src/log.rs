@@ -2,7 +2,7 @@
 
 use crate::Refusal;
 use pocketmesh_io::day_of;
-use pocketmesh_types::{PeerId, UnixTime, rental::DAY};
+use pocketmesh_types::{PeerId, UnixTime};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::VecDeque,

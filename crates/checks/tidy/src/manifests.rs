@@ -88,7 +88,7 @@ pub fn check_default_members(root: &Manifest, crates: &[Manifest]) -> Vec<Findin
     crates
         .iter()
         .filter_map(|manifest| manifest.path.strip_suffix("/Cargo.toml"))
-        .filter(|folder| !folder.starts_with("crates/services/chain/"))
+        .filter(|folder| *folder != "crates/services/chain/engine")
         .filter(|folder| {
             !members
                 .iter()

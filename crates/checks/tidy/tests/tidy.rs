@@ -225,7 +225,7 @@ fn plain_commands_compile_nothing_of_the_chain() {
     let (_, with_tests) = WORKSPACE
         .features()
         .unwrap_or_else(|error| panic!("{error}"));
-    let of_chain = ["pocketmesh-chain", "alloy", "revm"];
+    let of_chain = ["pocketmesh-chain v", "alloy", "revm"];
     let is_of_chain = |package: &&String| of_chain.iter().any(|name| package.starts_with(name));
     assert_eq!(with_tests.keys().find(is_of_chain), None);
 }

@@ -4,11 +4,10 @@ mod chunks;
 
 use crate::endpoint::{Endpoint, Parameter, Path, Raw, Upload};
 pub use chunks::{CHUNK_BYTES, Chunk, Chunks};
-use futures::stream::BoxStream;
 use pocketmesh_types::BlobId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::{io, time::Duration};
+use std::time::Duration;
 
 /// Fails with [`Code::Quota`](crate::Code::Quota) or [`Code::TooLarge`](crate::Code::TooLarge) as
 /// soon as a limit is exceeded. If the stream ends in an error, nothing of it is kept. There is no

@@ -13,7 +13,7 @@ pub use outgoing::Outgoing;
 pub use run::Running;
 
 use crate::{
-    Blob, Failure,
+    Blob,
     blob::PUT_BLOB,
     endpoint::{ClientInput, ClientOutput, Endpoint, Raw},
 };

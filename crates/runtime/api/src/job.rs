@@ -4,11 +4,10 @@ mod rows;
 mod summary;
 
 use crate::{
-    CheckedBy, Cost, Estimate, FailedTask, Finding, Promise, Retracted, Spending, Unchecked,
+    Cost, FailedTask, Promise, Retracted, Spending, Unchecked,
     endpoint::{Endpoint, Job, Json, Lines, Query},
-    transfer::Transfer,
 };
-use pocketmesh_types::{Credits, JobId, Native, PeerId, Price, UnixTime};
+use pocketmesh_types::{Credits, Native};
 pub use rows::{JobEvent, OfferRow, ResultRow, WorkerRow, WorkerState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,9 +1,6 @@
 //! The secrets with which callers authenticate over HTTP. specs/protocol/api.md §7.
 
-use crate::{
-    Secret,
-    endpoint::{Endpoint, Json},
-};
+use crate::endpoint::{Endpoint, Json};
 use pocketmesh_types::{Hash, id::ParseError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

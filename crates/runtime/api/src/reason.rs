@@ -15,7 +15,6 @@ pub mod offer;
 pub mod relay;
 pub mod trust;
 
-use crate::{Finding, Reason};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

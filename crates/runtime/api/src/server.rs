@@ -12,7 +12,7 @@ mod local;
 mod login;
 mod loopback;
 mod metrics;
-mod models;
+mod model_port;
 mod openapi;
 mod operation;
 mod passed;
@@ -25,32 +25,18 @@ pub use guard::Tokens;
 pub use incoming::Incoming;
 pub use local::Local;
 pub use loopback::Loopback;
-pub use models::{DROPPED, ModelPort, refuse_as_ollama};
+pub use model_port::{DROPPED, ModelPort, refuse_as_ollama};
 pub use operation::{Binary, Operation};
 
-use crate::{blob::CHUNK_BYTES, release, socket::Listener};
-use axum::{
-    Router,
-    http::{Extensions, HeaderMap, HeaderName, Request},
-    middleware,
-    response::Response,
-};
-use connection::GRACE;
-use futures::{FutureExt, TryFutureExt, future::OptionFuture};
-use hyper::{
-    server::conn::http1,
-    service::{Service, service_fn},
-};
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
-};
-use kept::{Kept, KeptConnections};
+use crate::socket::Listener;
+use axum::{Router, http::Extensions, middleware};
+use connection::{GRACE, serve_connection};
+use futures::FutureExt;
+use kept::KeptConnections;
 use places::Places;
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 
 /// How often the server checks that clients can still find its socket. Each check wakes an idle
 /// device.

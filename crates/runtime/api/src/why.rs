@@ -3,7 +3,7 @@
 //! None of these requests changes a decision.
 
 use crate::{
-    Grid, GridRange, Market, Reason, TaskSeats,
+    Grid, GridRange, Market, TaskSeats,
     endpoint::{Endpoint, Job, Json, Query},
     reason::Finding,
     task::Task,

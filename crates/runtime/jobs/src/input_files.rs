@@ -122,6 +122,7 @@ fn check_places(files: &[InputFile]) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::{ffi::OsStr, path::Path};
 
     fn placement(place: &str) -> Result<(String, bool), Error> {
         Placement::new(Path::new("x"), OsStr::new(place))

@@ -46,11 +46,7 @@ pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;
 
 use crate::services::Services;
-use futures::{StreamExt, stream};
-use pocketmesh_api::{Api, Chunk, Chunks};
-use pocketmesh_host::answers::PIECE_BYTES;
-use pocketmesh_io::spawn_blocking;
-use std::io::{self, Read};
+use pocketmesh_api::Api;
 use std::sync::Arc;
 
 /// Gives every request its handler.

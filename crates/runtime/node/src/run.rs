@@ -154,7 +154,7 @@ async fn start_and_serve(
         home,
         space,
         device,
-        key,
+        key: Arc::new(key),
         network: network.clone(),
         network_events,
         store,

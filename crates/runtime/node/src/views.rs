@@ -5,7 +5,7 @@ pub mod detail;
 pub mod earnings;
 pub mod estimate;
 pub mod event_log;
-mod facts;
+pub mod facts;
 pub mod grants;
 pub mod health;
 pub mod job_log;

@@ -6,26 +6,18 @@ use crate::{
         answer::{broke_off, json},
         error::{ClientError, Reply},
     },
-    endpoint::QUICK,
     failure::Problem,
     headers::PASSED_FILE,
     release,
 };
-use axum::body::{Body, BodyDataStream};
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use axum::body::Body;
 use hyper::{Request, Response, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use pocketmesh_types::text::quoted;
 use sendfd::SendWithFd;
-use serde::de::DeserializeOwned;
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 

@@ -19,7 +19,7 @@ use axum::{
 };
 use futures::{FutureExt, future, future::BoxFuture};
 use serde_json::Value;
-use std::{any::Any, collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 const GET_DOCUMENT: Endpoint<(), Value> = Endpoint::get("/v1/openapi.json", "Get this document");
 

@@ -10,10 +10,7 @@ use crate::server::{
 };
 use axum::{Router, extract::Request, http::Extensions};
 use pocketmesh_io::Listener;
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::atomic::Ordering;
 use std::{io, net::SocketAddr, pin::pin};
 use tokio::{
     net::{TcpListener, TcpStream},

@@ -4,12 +4,10 @@ use super::places;
 use crate::{
     Answer, Code, Failure,
     headers::{CUSTODIAN, only_header},
-    server::connection::serve_connection,
 };
 use axum::{
     body::Body,
     extract::{Request, State},
-    http::{Extensions, HeaderName},
     middleware::Next,
     response::Response,
 };

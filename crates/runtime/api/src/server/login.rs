@@ -6,11 +6,8 @@
 use super::Api;
 use crate::{
     Answer, Code, Failure, LoginLink, Secret,
-    endpoint::{Endpoint, Json},
     login::{CREATE_LOGIN_LINK, LOG_IN, LogIn, LoggedIn},
 };
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, MutexGuard, PoisonError},

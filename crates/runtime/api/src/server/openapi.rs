@@ -7,12 +7,7 @@ use crate::{
     login::LOG_IN,
     server::operation::{Fields, Operation, Schemas},
 };
-use schemars::{
-    JsonSchema, Schema, SchemaGenerator,
-    generate::SchemaSettings,
-    transform::{RecursiveTransform, Transform},
-};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 /// One request, as the document needs it.
 #[derive(Clone)]

@@ -1,7 +1,9 @@
 //! Describes one request of the OpenAPI document, with the schemas of its types.
 
 use schemars::{
-    JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, transform::RecursiveTransform,
+    JsonSchema, Schema, SchemaGenerator,
+    generate::SchemaSettings,
+    transform::{RecursiveTransform, Transform},
 };
 use serde_json::{Map, Value, json};
 

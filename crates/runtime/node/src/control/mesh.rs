@@ -11,10 +11,10 @@ use crate::{
 use pocketmesh_api::mesh::{
     CHANGE_MESH, EXCHANGE_REPLIES, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
 };
-use pocketmesh_api::{Answer, Api, Code, Failure};
+use pocketmesh_api::{Answer, Api};
 use pocketmesh_home::in_ascii;
 use pocketmesh_host::answers::stopping;
-use pocketmesh_protocol::{Reply, membership::Command};
+use pocketmesh_protocol::membership::Command;
 use std::{sync::Arc, time::Duration};
 
 /// How long a list of members waits for what the neighbours have seen.

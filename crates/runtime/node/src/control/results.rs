@@ -15,7 +15,7 @@ use pocketmesh_api::result::{
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, Report, ResultScope, TaskFiles};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_types::{JobId, Output};
+use pocketmesh_types::JobId;
 use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {

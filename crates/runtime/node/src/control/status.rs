@@ -74,11 +74,6 @@ async fn storage(server: &ControlServer) -> Answer<Storage> {
 fn status_of(driver: &Driver, network: String) -> Status {
     let provide = &driver.config().provide;
     let work = driver.peer().execution();
-    // The tasks of a paused device are suspended, and keep no core busy.
-    let running = match driver.peer().capacity().slots() {
-        0 => 0,
-        _ => driver.peer().load().1,
-    };
     let rules = driver.rules().report();
     let jobs = driver.peer().jobs();
     let states = jobs.iter().filter_map(|job| detail::state(jobs, &job.id()));
@@ -103,16 +98,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
         unreached: (peers == 0 && !rules.offline)
             .then(|| detail::unreached(driver.network()))
             .flatten(),
-        provide: Provide {
-            active: driver.peer().capacity().obstacle().is_none(),
-            cores: provide.cores(),
-            memory: provide.memory(),
-            price: provide.price,
-            floor_per_gib: provide.floor_per_gib,
-            unpaid: provide.unpaid.name().into(),
-            running: u32::try_from(running).unwrap_or(u32::MAX),
-            reason: provide_reason(driver, &rules),
-        },
+        provide: provide_of(driver, &rules),
         rules,
         why: earning::causes(
             driver.peer(),
@@ -150,6 +136,25 @@ fn status_of(driver: &Driver, network: String) -> Status {
         problems: problems(driver),
         identity_elsewhere: driver.peer().has_duplicate_identity(),
         is_free: members::is_free(driver.peer()),
+    }
+}
+
+fn provide_of(driver: &Driver, rules: &Rules) -> Provide {
+    let provide = &driver.config().provide;
+    // The tasks of a paused device are suspended, and keep no core busy.
+    let running = match driver.peer().capacity().slots() {
+        0 => 0,
+        _ => driver.peer().load().1,
+    };
+    Provide {
+        active: driver.peer().capacity().obstacle().is_none(),
+        cores: provide.cores(),
+        memory: provide.memory(),
+        price: provide.price,
+        floor_per_gib: provide.floor_per_gib,
+        unpaid: provide.unpaid.name().into(),
+        running: u32::try_from(running).unwrap_or(u32::MAX),
+        reason: provide_reason(driver, rules),
     }
 }
 

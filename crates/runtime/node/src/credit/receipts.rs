@@ -16,5 +16,3 @@ pub(crate) use {
 
 #[cfg(test)]
 mod tests;
-
-use pocketmesh_types::{JobId, Receipt};

@@ -5,8 +5,14 @@ use crate::{
     blobs::{Exchange, FetchEnded},
     clock::Clock,
     compute::{
-        Compute, ahead::AheadOfNeed, direct::DirectRunner, native::NativeRuns, proofs::ProofStore,
-        provisional::PieceSender, runner::TaskRunner, runs::Runs,
+        Compute,
+        ahead::AheadOfNeed,
+        direct::DirectRunner,
+        native::{NativeRuns, Saved},
+        proofs::ProofStore,
+        provisional::PieceSender,
+        runner::{Finished, TaskRunner},
+        runs::Runs,
     },
     credit::payments::Payments,
     device::{Device, Enforcer, settings::Settings},
@@ -18,7 +24,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
-use pocketmesh_home::{Home, Size, space::DiskMonitor};
+use pocketmesh_home::{Home, Size, layout, space::DiskMonitor};
 use pocketmesh_host::{EventLoop, Shared, admission::Gate};
 use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
@@ -34,7 +40,7 @@ pub struct Opened {
     pub home: Home,
     pub space: DiskMonitor,
     pub device: Device,
-    pub key: Key,
+    pub key: Arc<Key>,
     pub network: Handle,
     pub network_events: Events,
     pub store: Store,
@@ -63,7 +69,9 @@ pub struct Handles {
 pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let gate = Gate::default();
     let (exchange, fetched) = start_exchange(&opened, gate.clone());
+    let (runs, finished, saved) = start_runs(&opened, &exchange);
     let Opened {
+        key,
         home,
         network,
         store,
@@ -71,18 +79,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         recovered,
         ..
     } = opened;
-    let key = Arc::new(opened.key);
-    let (runner, finished) = TaskRunner::new(Arc::clone(&opened.task_executor), store.clone());
-    let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
-    let (native, saved) = NativeRuns::new(home.dir(), key.peer(), &store, &exchange, &runner);
-    let runs = Runs::new(
-        runner,
-        native,
-        Arc::clone(&executor),
-        store.clone(),
-        pieces,
-        opened.dedicated,
-    );
     let Recovered { peer, jobs, .. } = recovered;
     let proof_store = jobs.proof_store.clone();
     let (compute, prepared) =
@@ -121,12 +117,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         clock: Clock::start(),
         peer,
         mesh: Mesh::new(network.clone(), Arc::clone(&key)),
-        disk: Disk::new(
-            recovered.files,
-            store,
-            opened.space,
-            pocketmesh_home::layout::all(),
-        ),
+        disk: Disk::new(recovered.files, store, opened.space, layout::all()),
         payments: Payments::new(key),
         compute,
         services: Services::new(&opened.services, shared, exchange.clone()),
@@ -149,6 +140,26 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         services: service_receiver,
     };
     (driver, sources, handles)
+}
+
+fn start_runs(
+    opened: &Opened,
+    exchange: &Exchange,
+) -> (Runs, mpsc::Receiver<Finished>, mpsc::Receiver<Saved>) {
+    let Opened { key, store, .. } = opened;
+    let (runner, finished) = TaskRunner::new(Arc::clone(&opened.task_executor), store.clone());
+    let pieces = PieceSender::new(opened.network.clone(), Arc::clone(key));
+    let (native, saved) = NativeRuns::new(opened.home.dir(), key.peer(), store, exchange, &runner);
+    let executor = Arc::clone(&opened.executor);
+    let runs = Runs::new(
+        runner,
+        native,
+        executor,
+        store.clone(),
+        pieces,
+        opened.dedicated,
+    );
+    (runs, finished, saved)
 }
 
 fn start_exchange(opened: &Opened, gate: Gate) -> (Exchange, mpsc::Receiver<FetchEnded>) {

@@ -13,7 +13,7 @@ pub use error::BackupError;
 use error::at;
 use pocketmesh_home::services::Change;
 use pocketmesh_home::{
-    Home, KeyError, journal_context,
+    Home, journal_context,
     layout::{self, Backup, Pattern},
     services,
 };
@@ -28,7 +28,7 @@ use std::{
     io::{self, Read},
     ops::ControlFlow,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// Before this version of the folder, only the index said which results were fetched.

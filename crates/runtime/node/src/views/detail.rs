@@ -1,10 +1,8 @@
 //! Describes jobs for the control API, from the protocol's state and the daemon's notes.
 
 use crate::{
-    blobs::flows::Flows,
-    compute::{Compute, story::Story},
+    compute::story::Story,
     credit::sum,
-    grants::GrantFiles,
     shortage::Shortage,
     views::{
         answer,
@@ -19,7 +17,6 @@ use pocketmesh_api::{
     Spending, reason,
 };
 use pocketmesh_blobs::store::Usage;
-use pocketmesh_home::space::DiskMonitor;
 use pocketmesh_host::transfer;
 use pocketmesh_io::now;
 use pocketmesh_network::{DialError, Handle};

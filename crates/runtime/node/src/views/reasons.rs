@@ -18,7 +18,7 @@ use pocketmesh_protocol::compute::{
     status::{Refused, WaitReason},
 };
 use pocketmesh_types::text::{count, span};
-use pocketmesh_wire::message::{Needs, Refusal, Standing};
+use pocketmesh_wire::message::{Needs, Refusal};
 
 pub use pocketmesh_api::reason::{EXPLAIN, NOTHING};
 

@@ -98,6 +98,7 @@ pub fn prune(folder: &Path, today: u64) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pocketmesh_types::rental::DAY;
 
     #[test]
     fn an_entry_goes_after_thirty_days() {

@@ -12,6 +12,8 @@ mod schedules;
 mod settings;
 mod unfinished;
 
+pub use unfinished::BackupMark;
+
 use pocketmesh_cli::context::Commands;
 use pocketmesh_host::{Declaration, Service};
 

@@ -1,6 +1,5 @@
 //! What has become of an offer at this device.
 
-use pocketmesh_protocol::compute::status::Refused;
 use pocketmesh_wire::message::{Refusal, Standing};
 
 /// What became of one offer at one worker.

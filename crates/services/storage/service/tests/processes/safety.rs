@@ -3,8 +3,8 @@
 use super::{OWNER, Scene};
 use crate::program::text_of;
 use futures::{StreamExt, stream};
-use pocketmesh_node::BackupMark;
 use pocketmesh_storage_api::storage::{PUT_STORED, PutStored};
+use pocketmesh_storage_service::BackupMark;
 
 const SAFE: &str = "safe at the keepers";
 

@@ -38,7 +38,8 @@ const fn always<S: Service>() -> Listed {
 
 /// In the order in which `status` shows them.
 pub const ALL: &[Listed] = &[
-    optional!("storage": pocketmesh_storage_service, ["storage"], ["keep", "rent"], ["storage", "keep"]),
+    optional!("storage": pocketmesh_storage_service, ["storage"], ["keep", "rent"],
+        ["storage", "keep"]),
     optional!("sites": pocketmesh_sites_service, ["sites"], ["edge", "site"], ["site", "edge"]),
     optional!("exit": pocketmesh_exit_service, ["exit"], ["exit"], ["proxy", "exit"]),
     optional!("study": pocketmesh_study_service, ["studies"], [], ["study", "data"]),

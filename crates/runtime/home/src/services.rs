@@ -23,14 +23,17 @@ pub struct ServiceData {
     pub manual: &'static str,
     /// Adapts the service's files in a data folder. No daemon serves that folder meanwhile.
     pub on_change: fn(&Path, Change<'_>) -> io::Result<()>,
-    /// Reads which blobs the owner has named through the service, and how `blob list` describes
-    /// each. A daemon pins them before it may evict any.
-    pub named_blobs: fn(&Path) -> Answer<Vec<(BlobId, String)>>,
+    /// Reads which blobs the owner has named through the service. A daemon pins them before it may
+    /// evict any.
+    pub named_blobs: fn(&Path) -> Answer<NamedBlobs>,
     /// Reads the recovery phrase that the service has in a data folder.
     pub saved_words: fn(&Path) -> io::Result<Option<Words>>,
     /// If the text is an invitation of the service, names the command whose `join` takes it.
     pub invitation: fn(&str) -> Option<&'static str>,
 }
+
+/// Each blob, with its description in `blob list`.
+pub type NamedBlobs = Vec<(BlobId, String)>;
 
 impl ServiceData {
     /// For a service that has only these entries.

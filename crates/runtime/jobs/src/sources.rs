@@ -229,6 +229,7 @@ impl Source {
     }
 
     /// The length in bytes. `None` for standard input, blobs, pipes and devices.
+    #[expect(clippy::len_without_is_empty, reason = "named as in `fs::Metadata`")]
     pub fn len(&self) -> Option<u64> {
         match self {
             Self::Stdin | Self::Blob(_) => None,

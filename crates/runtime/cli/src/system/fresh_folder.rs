@@ -323,6 +323,7 @@ impl NewFile {
     }
 
     /// The number of bytes written so far.
+    #[expect(clippy::len_without_is_empty, reason = "named as in `fs::Metadata`")]
     pub fn len(&self) -> u64 {
         self.len
     }

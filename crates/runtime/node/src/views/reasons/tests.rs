@@ -13,6 +13,7 @@ use pocketmesh_types::{
     BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, Service, UnixTime,
     factors::Requirements, job::TaskLimits, limits,
 };
+use pocketmesh_wire::message::Standing;
 use std::{collections::BTreeSet, time::Duration};
 
 /// The job of the examples.

@@ -16,6 +16,7 @@ from boto3.s3.transfer import TransferConfig
 from conftest import BINARY, MIB, content, refused, run, survey
 
 ROOT = Path(__file__).parents[5]
+BENCHMARKS = ROOT / "crates/checks/bench/peers"
 READER = ROOT / "crates/services/storage/engine/read_export.py"
 
 
@@ -295,12 +296,12 @@ def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_
 
 def test_the_benchmark_of_listings_runs_at_a_tiny_size(monkeypatch):
     monkeypatch.setenv("PATH", str(Path(BINARY).parent), prepend=os.pathsep)
-    line = run(sys.executable, ROOT / "crates/checks/bench/peers/storage.py", "listing", "--scale=0.0001")
+    line = run(sys.executable, BENCHMARKS / "storage.py", "listing", "--scale=0.0001")
     assert json.loads(line)["files"] == 10
 
 
 def test_the_benchmark_beside_restic_runs_at_a_tiny_size(monkeypatch):
     monkeypatch.setenv("PATH", str(Path(BINARY).parent), prepend=os.pathsep)
-    lines = run(sys.executable, ROOT / "crates/checks/bench/peers/backups.py", "small", "--scale=0.001")
+    lines = run(sys.executable, BENCHMARKS / "backups.py", "small", "--scale=0.001")
     ours, _restic, _ratios = map(json.loads, lines.splitlines())
     assert min(ours["sent_bytes"], ours["stored_bytes"], ours["fetched_bytes"]) > 100 * 1024

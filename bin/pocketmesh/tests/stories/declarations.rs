@@ -225,3 +225,17 @@ fn every_optional_setting_can_be_set_and_unset_without_a_trace() {
         }
     }
 }
+
+#[test]
+fn a_mistyped_table_is_answered_with_those_of_the_services_too() {
+    services::register();
+    let root = tempfile::tempdir().unwrap();
+    let home = Home::init(root.path().join("peer"), InitOptions::default()).unwrap();
+    let text = fs::read_to_string(home.config_path()).unwrap();
+    fs::write(home.config_path(), text.replace("\n[exit]", "\n[exti]")).unwrap();
+    let error = Home::open(home.dir()).unwrap_err().to_string();
+    assert!(
+        error.contains("`exti`") && error.contains("`exit`"),
+        "{error}"
+    );
+}

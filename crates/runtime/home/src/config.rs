@@ -563,10 +563,21 @@ impl Config {
                 }
             }
         }
+        let keys = Vec::from_iter(file.get_ref().keys().map(|key| Some(key.span())));
+        let core = Self::deserialize(Deserializer::from(file)).map_err(|error| {
+            let is_unknown_key =
+                keys.contains(&error.span()) && error.message().starts_with("unknown");
+            let mut error = syntax(error);
+            // The message lists the valid keys, but only those of the core.
+            if is_unknown_key && let ConfigError::Syntax { message, .. } = &mut error {
+                message.extend(declared().map(|table| format!(", `{}`", table.name)));
+            }
+            error
+        })?;
         Ok(Self {
             tables,
             has_price,
-            ..Self::deserialize(Deserializer::from(file)).map_err(syntax)?
+            ..core
         })
     }
 

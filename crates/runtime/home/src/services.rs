@@ -126,7 +126,7 @@ pub fn missing_in(dir: &Path) -> Option<Missing> {
             .iter()
             .flat_map(|name| WalkDir::new(dir.join(name)))
             .flatten();
-        inside.any(|found| found.file_type().is_file())
+        inside.any(|found| !found.file_type().is_dir())
     })
 }
 

@@ -31,6 +31,7 @@ use futures::{
     stream::{self, StreamExt, TryStreamExt},
 };
 use parking_lot::Mutex;
+use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     own_order, serve, store::Hold,
@@ -672,7 +673,7 @@ impl Exchange {
             .lock()
             .share(blob.id, blob.len, &from.co_fetchers.as_slice().into());
         if let Some(builtin) = builtins::find(blob) {
-            return builtins::supply(builtin, self.store.clone()).await;
+            return supply_builtin(builtin, self.store.clone()).await;
         }
         // Only the quota bounds a file that a native task returns.
         let len_max = limits::SHARED_FILE_BYTES_MAX.max(u64::from(from.may_be_folder) * blob.len);
@@ -717,4 +718,10 @@ impl Exchange {
             }
         }
     }
+}
+
+/// Unpacks a built-in program in place of a fetch.
+async fn supply_builtin(builtin: Builtin, store: Store) -> Result<(), ItemFault> {
+    let unpacked = spawn_blocking(move || builtins::unpack(builtin, &store)).await;
+    Ok(unpacked.map_err(|_| ItemFault::Missing)??)
 }

@@ -22,6 +22,7 @@ mod native;
 mod origins;
 mod outputs;
 mod peers;
+mod prepared;
 mod programs;
 mod provisional;
 mod quote;
@@ -39,6 +40,7 @@ mod stream;
 mod submit;
 mod support;
 mod tasks;
+mod trial;
 mod why;
 mod working_folder;
 

@@ -3,12 +3,12 @@
 
 mod assemble;
 mod checks;
+mod commands;
 mod gossip;
 mod mesh;
-mod requests;
+mod questions;
 
 pub use assemble::{Handles, Opened, assemble};
-pub use requests::Request;
 
 use crate::{
     blobs::{FetchEnded, Holders},
@@ -19,11 +19,12 @@ use crate::{
         native::{Saved, is_lent},
         preparer::Prepared,
         progress,
+        results::loss::Loss,
         runner::Finished,
         runs::next_finished,
     },
     credit::payments::Payments,
-    device::Enforcer,
+    device::{Enforcer, RulesReply},
     disk::{Disk, Written},
     grants::{GrantFiles, removals::Removals},
     journal::Stored,
@@ -35,19 +36,26 @@ use crate::{
         why::{Observer, story},
     },
 };
+use commands::Commands;
 use futures::future::BoxFuture;
 use gossip::RawGossip;
 use mesh::Mesh;
+use pocketmesh_api::SetMode;
 use pocketmesh_home::Home;
+use pocketmesh_host::View;
 use pocketmesh_io::{is_shortage, now};
 use pocketmesh_network::{Event, Events};
-use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
+use pocketmesh_protocol::{
+    self as protocol, Command, Effect, Input, Item, Peer, Record, RecordId, Reply, compute,
+};
 use pocketmesh_store::journal;
-use pocketmesh_types::{Bytes, PeerId};
-use pocketmesh_wire::{Message, envelope, message::NativeForget};
-use requests::Commands;
+use pocketmesh_types::{Bytes, JobId, PeerId};
+use pocketmesh_wire::{
+    Key, Message, envelope,
+    message::{NativeForget, Needs, ProbeReply},
+};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// How often the protocol is told the wall-clock time, and known peers are saved.
 const HOUSEKEEPING: Duration = Duration::from_secs(15);
@@ -98,6 +106,36 @@ pub struct Driver {
     /// What the protocol is told next, about jobs whose deadlines have just passed.
     expiries: Vec<compute::Input>,
     stopping: bool,
+}
+
+/// A request of the control API, which the loop handles between two inputs.
+///
+/// A question only reads the driver. Each change that a request can make is a variant of its own.
+pub enum Request {
+    /// Reads the daemon's state.
+    Question(Box<dyn FnOnce(&Driver) + Send>),
+    /// Passes a command to the protocol: for a job, or for the fleet.
+    Command {
+        command: Command,
+        reply: oneshot::Sender<Reply>,
+    },
+    /// Reports what the disk has lost of a finished job.
+    Lost(JobId, Loss),
+    /// Hands over the key that signs the list of this device's fleet.
+    OwnFleet(Box<Key>),
+    /// Checks the owner's rules, perhaps with a new mode.
+    Rules {
+        change: Option<SetMode>,
+        reply: RulesReply,
+    },
+    /// Asks a neighbour whether it is there, and whether it would bid for a job.
+    Probe {
+        peer: PeerId,
+        needs: Option<Needs>,
+        reply: oneshot::Sender<ProbeReply>,
+    },
+    /// Stops the daemon.
+    Stop,
 }
 
 /// Why the loop ended without being asked to.
@@ -657,6 +695,64 @@ impl Driver {
             self.tell(measured).await;
         }
         self.tell(Input::Fetched { item, found }).await;
+    }
+
+    /// Handles a request. The caller has to carry out the returned effects.
+    fn on_request(&mut self, request: Request) -> Vec<Effect> {
+        match request {
+            Request::Question(ask) => {
+                ask(self);
+                Vec::new()
+            }
+            Request::Command { command, reply } => {
+                // A command may hold a time of the wall clock, which may just have been set.
+                let mut effects = self.handle(Input::WallClock(now()));
+                let input = self.commands.open(command, Some(reply));
+                effects.extend(self.handle(input));
+                effects
+            }
+            Request::Lost(job, loss) => self.handle(loss.input(job).into()),
+            Request::OwnFleet(key) => {
+                self.peer.own_fleet(*key);
+                Vec::new()
+            }
+            Request::Rules { change, reply } => {
+                self.rules.on_request(change, reply);
+                let mut effects = self.reload_settings();
+                self.rules.read(self.home.config());
+                effects.extend(self.enforce_rules());
+                effects
+            }
+            Request::Probe { peer, needs, reply } => {
+                // A denied peer does not learn which program a job has.
+                let needs = needs.filter(|_| !self.peer.denied().contains(&peer));
+                let probe = self.observer.probes.open(peer, needs, reply);
+                self.send(peer, &probe.into(), Vec::new());
+                Vec::new()
+            }
+            Request::Stop => self.begin_stop(),
+        }
+    }
+
+    /// The same for a request of a service.
+    fn on_service(&mut self, request: pocketmesh_host::Request) -> Vec<Effect> {
+        match request {
+            pocketmesh_host::Request::Question(ask) => {
+                ask(View {
+                    peer: &self.peer,
+                    config: self.config(),
+                    space: self.disk.space(),
+                    is_offline: self.rules.device().verdict().is_offline,
+                    background_pause: self.rules.device().background_pause(),
+                });
+                Vec::new()
+            }
+            pocketmesh_host::Request::Input(input) => self.handle(*input),
+            pocketmesh_host::Request::Wake => {
+                self.rules.stay_online();
+                self.enforce_rules()
+            }
+        }
     }
 }
 

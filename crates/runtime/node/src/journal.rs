@@ -3,25 +3,27 @@
 
 pub mod checkpoint;
 pub mod condense;
+mod dump;
 pub mod replay;
 mod version_1;
+
+pub use dump::{ReadError, read};
 
 use crate::compute::{
     results::batch,
     story::{Note, Stories, Story},
 };
 use checkpoint::Checkpoint;
-use pocketmesh_home::{Home, KeyError, journal_context};
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::services::PASSING_PREFIX;
 use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{
-    FolderLock, Journal, LockError,
+    Journal,
     index::{Tree, UseError},
-    journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered},
+    journal::{AppendError, BehindMark, Failure, Mark, Recovered},
 };
 use pocketmesh_types::{JobId, UnixTime};
-use pocketmesh_wire::{Key, Signer, cbor};
+use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -165,35 +167,6 @@ impl<'a> WithResults<'a> {
 pub enum Stored {
     Record(RecordId),
     Credit(StoreId),
-}
-
-/// Why a journal cannot be shown.
-#[derive(Debug, thiserror::Error)]
-pub enum ReadError {
-    /// A daemon has the folder open, or the folder cannot be locked.
-    #[error(transparent)]
-    Lock(#[from] LockError),
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Key(#[from] KeyError),
-}
-
-/// Calls `show` with every entry since the last checkpoint, as JSON, in order. The checkpoint's own
-/// entries come first. Fails while a daemon has the journal open.
-pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), ReadError> {
-    let lock = FolderLock::acquire(home.dir())?;
-    let me = Key::from_seed(home.seed()?.bytes()).peer();
-    let look = version_1::translating(|_, payload| {
-        let entry = match Entry::decode(payload)? {
-            Entry::Protocol(record) => serde_json::to_value(&*record)?,
-            other => serde_json::to_value(&other)?,
-        };
-        show(entry);
-        Ok(())
-    });
-    Journal::open(&lock, journal_context(home.first_network(), &me), look)?;
-    Ok(())
 }
 
 /// Appends entries to the journal.

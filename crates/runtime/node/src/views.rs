@@ -1,6 +1,7 @@
 //! What the owner is shown: jobs, balances, reasons and the log. A view decides nothing.
 
 pub mod answer;
+pub mod cost;
 pub mod detail;
 pub mod earnings;
 pub mod estimate;

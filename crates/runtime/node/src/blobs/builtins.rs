@@ -1,10 +1,8 @@
 //! Puts built-in programs into the store when a job needs them, so that nobody has to send them.
 
-use super::fault::ItemFault;
 use parking_lot::Mutex;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
-use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Output;
 
 /// The built-in program with these bytes. The length goes first, so other blobs cause no hashing.
@@ -21,10 +19,4 @@ pub fn unpack(builtin: Builtin, store: &Store) -> Result<(), PutError> {
         store.put_reader(&mut builtin.open(), builtin.size(), Durability::Refetchable)?;
     }
     Ok(())
-}
-
-/// The same in place of a fetch.
-pub(super) async fn supply(builtin: Builtin, store: Store) -> Result<(), ItemFault> {
-    let unpacked = spawn_blocking(move || unpack(builtin, &store)).await;
-    Ok(unpacked.map_err(|_| ItemFault::Missing)??)
 }

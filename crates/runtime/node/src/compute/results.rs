@@ -4,13 +4,15 @@
 //! compacted, the journal has them too, and a start restores what a crash has lost here.
 
 pub mod batch;
+mod block;
+pub mod expected;
 pub mod inherited;
 pub mod loss;
-mod reader;
 pub mod retractions;
 mod salvage;
 
 use crate::blobs::trees;
+use block::{BLOCK_TASKS, Block};
 use inherited::{INHERITED, Inheritances};
 use loss::Losses;
 use parking_lot::Mutex;
@@ -18,10 +20,9 @@ use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_local::outlast;
 use pocketmesh_protocol::{FinalTask, compute::Record};
-use pocketmesh_store::batches::Batches;
+use pocketmesh_store::batches::{Batches, Found};
 use pocketmesh_types::{BlobId, JobId, Outcome, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
-use reader::Reader;
 use retractions::{HANDED_OUT, RETRACTED, Retractions};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -113,12 +114,14 @@ const MANIFEST: &str = "manifest";
 const MERGED: &str = "merged";
 /// The file whose presence makes each start look for damage in the job's results.
 const SUSPECT: &str = "suspect";
+/// The file with the attempts that have ended.
+pub const ATTEMPTS: &str = "attempts";
 /// The files that hold results, with the two of version 3. No file of another name is removed.
 const CONTENTS: [&str; 9] = [
     MANIFEST, "batches", "ranges", RECEIPTS, MERGED, SUSPECT, RETRACTED, "slots", "rows",
 ];
 /// The files that no start can write again from the journal. They stay until the job is forgotten.
-pub const NOTES: [&str; 3] = [HANDED_OUT, INHERITED, super::attempts::file::NAME];
+pub const NOTES: [&str; 3] = [HANDED_OUT, INHERITED, ATTEMPTS];
 
 /// Written when all results of a job are on disk. It spares a start from reading them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -454,6 +457,97 @@ impl FilteredResults {
     /// Reads the standard output of these results, one after the other.
     pub fn stdout(&self, job: &JobId, store: Store) -> impl Read + Send + use<> {
         join(self.of_job(job), store)
+    }
+}
+
+/// Iterates over results, and ends after the first error. It blocks on the disk.
+#[derive(Debug)]
+pub struct Reader {
+    results: Results,
+    job: JobId,
+    filter: ResultFilter,
+    /// The tasks that are still to be read.
+    tasks: Range<TaskIndex>,
+    block: Block,
+}
+
+impl Reader {
+    fn new(results: Results, job: JobId, filter: ResultFilter, tasks: Range<TaskIndex>) -> Self {
+        Self {
+            results,
+            job,
+            tasks: tasks.start..tasks.end.min(filter.end().unwrap_or(TaskIndex::MAX)),
+            filter,
+            block: Block::default(),
+        }
+    }
+
+    fn read(&mut self, task: TaskIndex) -> io::Result<Option<FinalTask>> {
+        if !self.filter.has(task) {
+            return Ok(None);
+        }
+        if !self.block.tasks.contains(&task) {
+            self.locate(task)?;
+        }
+        match self.block.read(task)? {
+            // An output with a gap must not pass for a whole one.
+            None if self.filter.end().is_some() => {
+                let folder = self.results.folder_of(&self.job);
+                let message = format!("a result is missing in {}", folder.display());
+                let missing = io::Error::new(io::ErrorKind::InvalidData, message);
+                Err(self.block.damage.take().unwrap_or(missing))
+            }
+            result => Ok(result),
+        }
+    }
+
+    /// Finds the rows from `first` to the end of its block.
+    fn locate(&mut self, first: TaskIndex) -> io::Result<()> {
+        let end = first.saturating_add(BLOCK_TASKS - first % BLOCK_TASKS);
+        self.block = Block::new(first..end.min(self.tasks.end));
+        let mut written_end = 0;
+        // This may wait, so it comes before the lock.
+        let mut files = self.results.open(&self.job)?;
+        // Batches in memory replace rows in the files, so they must not move there meanwhile.
+        let unwritten = Some(self.results.unwritten.lock());
+        let unwritten = unwritten.filter(|all| all.contains_key(&self.job));
+        if files.is_none() {
+            // Some may have done so just now.
+            files = Batches::open(&self.results.folder_of(&self.job))?;
+        }
+        if let Some(mut batches) = files {
+            let tasks = self.block.tasks.clone();
+            written_end = batches.scan_past_damage(tasks, |found| match found {
+                Found::Intact(offset, batch) => self.block.add(Some(offset), batch),
+                // Without a list of tasks, nobody would notice the gap.
+                Found::Damaged(_, error) if self.filter.end().is_none() => Err(error),
+                Found::Damaged(tasks, error) => {
+                    self.block.void(&tasks, error);
+                    Ok(())
+                }
+            })?;
+            self.block.batches = Some(batches);
+        }
+        for batch in unwritten.iter().flat_map(|all| &all[&self.job]) {
+            self.block.add(None, &batch.bytes)?;
+            written_end = written_end.max(batch.tasks.end);
+        }
+        self.tasks.end = self.tasks.end.min(self.filter.end().unwrap_or(written_end));
+        Ok(())
+    }
+}
+
+impl Iterator for Reader {
+    type Item = io::Result<FinalTask>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let task = self.tasks.next()?;
+            let read = self.read(task).inspect_err(|_| self.tasks.end = 0);
+            if let Some(result) = read.transpose() {
+                return Some(result);
+            }
+        }
     }
 }
 

@@ -1,12 +1,8 @@
 //! Runs the protocol's tasks on the executor, and stores their outputs.
 
-use crate::{
-    blobs::trees,
-    compute::{namer::Namer, reduce},
-    shortage::Shortage,
-};
+use crate::{blobs::trees, compute::namer::Namer, shortage::Shortage};
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Store, store::PutError};
+use pocketmesh_blobs::{Durability, Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_local::task_of;
 use pocketmesh_protocol::{Executed, Run, RunId};
@@ -17,7 +13,12 @@ use pocketmesh_sandbox::{
 use pocketmesh_types::{
     BlobId, Bytes, Output, TaskInput, Tree, limits, working_folder::ROW_BYTES_MAX,
 };
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{self, Read, Seek, SeekFrom},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     runtime::Handle,
     sync::mpsc::{self, error::TrySendError},
@@ -226,7 +227,7 @@ impl TaskRunner {
         let on_done = Box::new(move |result| match runtime {
             None => done.on_done(id, result, |executed| done.keep_outputs(executed)),
             Some(runtime) => drop(runtime.spawn_blocking(move || {
-                done.on_done(id, result, |executed| reduce::keep(&done.store, executed));
+                done.on_done(id, result, |executed| keep_reduced(&done.store, executed));
             })),
         });
         // `on_done` takes the same lock. So the ticket of a task that ends at once cannot be
@@ -301,7 +302,7 @@ impl TaskRunner {
 }
 
 /// Puts the files that a task has written into the store, with their list.
-pub fn keep_files(store: &Store, written: &sandbox::Written<OutputData>) -> Result<(), PutError> {
+fn keep_files(store: &Store, written: &sandbox::Written<OutputData>) -> Result<(), PutError> {
     let list = written.tree().map(|tree| tree.to_text());
     let list = list.unwrap_or_default();
     if !list.is_empty() {
@@ -314,5 +315,46 @@ fn keep(store: &Store, kept: &OutputData) -> Result<(), PutError> {
     match kept {
         OutputData::Inline(bytes) => store.put(bytes).map(drop),
         OutputData::Stored(_) => Ok(()),
+    }
+}
+
+/// Keeps what is needed of a reduce program that ran on this device: its standard output, synced,
+/// the end of its standard error, and its files, which may have lookups to judge.
+fn keep_reduced(
+    store: &Store,
+    executed: sandbox::Executed<OutputData>,
+) -> Result<Executed, PutError> {
+    keep_files(store, &executed.written)?;
+    make_durable(store, executed.written.stdout)?;
+    Ok(Executed {
+        outcome: executed.outcome,
+        inline: vec![Bytes(end_of(store, executed.written.stderr)?)],
+        took: executed.took,
+    })
+}
+
+fn make_durable(store: &Store, kept: OutputData) -> Result<BlobId, PutError> {
+    match kept {
+        OutputData::Inline(bytes) => store.put_durable(&bytes),
+        OutputData::Stored(output) => {
+            let (mut file, len) = store.open_file(output.id).map_err(io::Error::other)?;
+            store.put_reader(&mut file, len, Durability::Durable)
+        }
+    }
+}
+
+/// Reads the end of an output, or all of it if it is short.
+fn end_of(store: &Store, kept: OutputData) -> io::Result<Vec<u8>> {
+    match kept {
+        OutputData::Inline(bytes) => Ok(bytes),
+        OutputData::Stored(output) => {
+            let (mut file, len) = store.open_file(output.id).map_err(io::Error::other)?;
+            file.seek(SeekFrom::Start(
+                len.saturating_sub(limits::INLINE_BYTES_MAX as u64),
+            ))?;
+            let mut end = Vec::new();
+            file.read_to_end(&mut end)?;
+            Ok(end)
+        }
     }
 }

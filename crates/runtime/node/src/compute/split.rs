@@ -3,45 +3,31 @@
 
 mod blobs;
 mod bundles;
+mod error;
 mod lines;
-mod problem;
+mod sources;
 mod table;
 #[cfg(test)]
 mod tests;
 
 use crate::compute::input_names::Names;
-use blobs::Joined;
-use lines::{Item, Layout, Rule};
+use blobs::{Joined, PIECE_BYTES};
+pub use error::{Problem, SplitError};
+use lines::{Item, Rule};
 use pocketmesh_api::{Source, Split};
-use pocketmesh_blobs::{
-    Durability, Store,
-    store::{GetError, PutError, read_up_to},
-};
-use pocketmesh_text::{Fault, Format};
-use pocketmesh_types::parts::{InvalidTable, Sources};
+use pocketmesh_blobs::{Durability, Store, store::read_up_to};
+use pocketmesh_text::Format;
+use pocketmesh_types::parts::Sources;
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
-pub use problem::Problem;
+use sources::{blobs_of, divide_file, files, shown};
 use std::{io, iter, slice, thread};
+pub use table::SplitInput;
 use table::Table;
 
 /// The most notes of a job. Thousands of files may have the same flaw.
 const NOTES_MAX: usize = 3;
-/// The size of the pieces in which an input is written, and of parts that are worth a thread.
-const PIECE_BYTES: usize = 256 << 10;
 /// The most threads that hash one input. *Guess*: more would wait for the disk.
 const THREADS_MAX: usize = 4;
-
-/// The inputs of a job's tasks.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SplitInput {
-    /// The table of all parts, a blob in the store.
-    pub table: Output,
-    /// The blobs from which the parts are cut.
-    pub sources: Sources,
-    pub tasks: TaskIndex,
-    /// The longest part, in bytes.
-    pub longest: u64,
-}
 
 /// An input that is split, and what there is to say about it.
 #[derive(Debug)]
@@ -51,53 +37,6 @@ pub struct Described {
     pub names: Output,
     /// Sentences for the owner about files that may not be what they expect.
     pub notes: Vec<String>,
-}
-
-/// Why an input could not be split.
-#[derive(Debug, thiserror::Error)]
-pub enum SplitError {
-    #[error("the input is empty: there is nothing to split into tasks")]
-    Empty,
-    #[error(
-        "the input has more than {max} files: put several into one",
-        max = limits::SOURCES_PER_JOB_MAX
-    )]
-    TooManySources(#[from] InvalidTable),
-    #[error(
-        "a part of the input has more than {max} bytes: split it more finely",
-        max = limits::BLOB_BYTES_MAX
-    )]
-    TooLarge,
-    #[error("the blob {0} has more than 1 GiB, so it cannot be split: name its file instead")]
-    LargeBlob(BlobId),
-    #[error(transparent)]
-    Content(#[from] Problem),
-    #[error("cannot split {0}: {1}")]
-    File(String, Problem),
-    #[error("the blob {0} is not on this peer: upload it first")]
-    NoBlob(BlobId),
-    #[error("failed to store the tasks' inputs: {0}")]
-    Store(#[from] PutError),
-    #[error("failed to read the input: {0}")]
-    Read(io::Error),
-}
-
-impl From<io::Error> for SplitError {
-    fn from(error: io::Error) -> Self {
-        match Fault::within(&error) {
-            Some(fault) => Problem::NotText(fault).into(),
-            None => Self::Read(error),
-        }
-    }
-}
-
-impl From<GetError> for SplitError {
-    fn from(error: GetError) -> Self {
-        match error {
-            GetError::Missing(blob) => Self::NoBlob(blob),
-            error => Self::Read(io::Error::other(error)),
-        }
-    }
 }
 
 /// Splits all sources, in order. Memory use hardly depends on their size. The table is not synced:
@@ -140,9 +79,10 @@ pub fn split(
     for source in sources {
         store.pin(source.blob, owner);
     }
+    let whole = |parts: Vec<Source>| split_bytes(store, &parts, None);
     let described = match how {
-        Split::Files(count) => bundles::texts(store, owner, sources, rule, count),
-        Split::Tar(count) => bundles::archives(store, owner, sources, count),
+        Split::Files(count) => bundles::texts(store, owner, sources, rule, count).and_then(whole),
+        Split::Tar(count) => bundles::archives(store, owner, sources, count).and_then(whole),
         _ => split_lines(store, owner, sources, rule, header),
     };
     if let Ok(Described { input, .. }) = &described {
@@ -192,26 +132,6 @@ fn split_lines(
     let lens = lens.into_iter().flatten().map(u64::from);
     table.add_read(Joined::open(store, &blobs), lens)?;
     describe(store, table, &names, Vec::new())
-}
-
-/// The sources of each file.
-fn files(sources: &[Source]) -> impl Iterator<Item = &[Source]> {
-    // If a client names no source, none of them continues another.
-    let has_names = sources.first().is_some_and(|first| !first.name.is_empty());
-    sources.chunk_by(move |_, next| has_names && next.name.is_empty())
-}
-
-fn divide_file(
-    store: &Store,
-    owner: Hash,
-    file: &[Source],
-    rule: Rule,
-) -> Result<Layout, SplitError> {
-    let uploaded = blobs_of(store, file)?;
-    lines::divide(store, owner, &uploaded, rule).map_err(|error| match error {
-        SplitError::Content(problem) => SplitError::File(shown(&file[0]), problem),
-        error => error,
-    })
 }
 
 /// Splits into parts of `size` bytes, or into whole sources. No byte changes.
@@ -268,23 +188,6 @@ fn note_if_packed(store: &Store, source: &Source) -> Result<Option<String>, Spli
         format.name,
         format.remedy
     )))
-}
-
-fn blobs_of(store: &Store, sources: &[Source]) -> Result<Vec<Output>, SplitError> {
-    let blob = |source: &Source| {
-        let id = source.blob;
-        let len = store.len(id).ok_or(SplitError::NoBlob(id))?;
-        Ok(Output { id, len })
-    };
-    sources.iter().map(blob).collect()
-}
-
-fn shown(source: &Source) -> String {
-    match &*source.name {
-        "" => format!("blob {}", source.blob),
-        "-" => "standard input".into(),
-        name => name.into(),
-    }
 }
 
 fn describe(

@@ -2,7 +2,7 @@
 //!
 //! The protocol enforces budgets. It would find this out only after it has hired workers.
 
-use super::{ControlServer, submit::PreparedJob};
+use super::{ControlServer, prepared::PreparedJob};
 use crate::{credit, driver::Driver, views::wallet};
 use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_home::Provide;

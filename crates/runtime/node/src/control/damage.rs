@@ -8,7 +8,8 @@ use crate::{
         pins,
         results::{
             FilteredResults,
-            loss::{Expected, Loss, RESTART},
+            expected::Expected,
+            loss::{Loss, RESTART},
         },
     },
     disk::set_aside,

@@ -1,6 +1,6 @@
 //! Starts the jobs that members and guests hand over to this device. specs/protocol/custody.md.
 
-use super::{ControlServer, run, submit};
+use super::{ControlServer, prepared::PreparedJob, run, submit};
 use crate::services::custody::{Jobs, SaveTicket, StartJob};
 use pocketmesh_api::{Answer, Failure, RunJob, Start, endpoint::Items, run::RunLine};
 use pocketmesh_host::answers::on_disk;
@@ -23,7 +23,7 @@ impl Jobs for ControlServer {
         earlier: Option<JobId>,
         save: SaveTicket,
     ) -> Answer<Start> {
-        let hand_over = |prepared: submit::PreparedJob| async move {
+        let hand_over = |prepared: PreparedJob| async move {
             if let Some(id) = earlier {
                 return submit::submitted(self, id, prepared.job.tasks, prepared.notes).await;
             }

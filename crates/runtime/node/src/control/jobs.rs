@@ -1,6 +1,6 @@
 //! The requests that submit, list and follow jobs.
 
-use super::{ControlServer, damage, files, live, programs, quote, rerun, submit};
+use super::{ControlServer, damage, files, live, programs, rerun, submit, trial};
 use crate::{
     compute::pins,
     driver::Driver,
@@ -24,8 +24,8 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(CHECK_PROGRAMS, server, programs::check);
     api.on(COMPILE_PROGRAMS, server, programs::compile);
     api.on(LIST_COMPILING, server, programs::compiling);
-    api.on(QUOTE_JOB, server, quote::quote);
-    api.on(TRY_JOB, server, quote::trial);
+    api.on(QUOTE_JOB, server, submit::quote);
+    api.on(TRY_JOB, server, trial::trial);
     api.on(SUBMIT_JOB, server, submit::submit);
     let shared = Arc::clone(server);
     api.route(RERUN_JOB, move |request| {

@@ -1,6 +1,6 @@
 //! Gives a job that uses the names of its inputs what its workers need for them.
 
-use super::{ControlServer, files::InputFiles, submit::PreparedJob};
+use super::{ControlServer, files::InputFiles, prepared::PreparedJob};
 use crate::compute::input_names::InputParts;
 use pocketmesh_api::{Answer, Code, Failure, Input, InputFile, Refusal};
 use pocketmesh_host::answers::{on_disk, put_failure};

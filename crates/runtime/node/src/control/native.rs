@@ -1,6 +1,6 @@
 //! Says who is trusted and where native tasks may run, and prepares native jobs.
 
-use super::{ControlServer, submit};
+use super::{ControlServer, programs};
 use crate::{compute::sent, driver::Driver, views::trust};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, JobPrograms, Limits, NativeDevice, NativeStatus, Refusal,
@@ -89,7 +89,7 @@ pub(super) async fn prepare(
             check: None,
             limits: Limits::default(),
         };
-        submit::prepare(server, &programs).await?;
+        programs::prepare(server, &programs).await?;
     }
     Ok(())
 }

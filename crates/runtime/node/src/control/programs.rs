@@ -50,6 +50,18 @@ pub async fn compiling(server: &ControlServer, (): ()) -> Answer<Vec<Compiling>>
     Ok(Vec::from_iter(server.executor.compiling().map(view)))
 }
 
+/// Checks and compiles the programs of a job. Returns the length of its program.
+pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
+    if !check(server, *programs).await?.compiled {
+        compile(server, *programs).await?;
+    }
+    len_of(server, programs.program)
+}
+
+pub fn len_of(server: &ControlServer, id: BlobId) -> Answer<u64> {
+    Ok(server.store.len(id).ok_or(Refusal::NoBlob(id))?)
+}
+
 /// The programs, each with what error messages call it.
 fn named(programs: &JobPrograms) -> impl Iterator<Item = (BlobId, &'static str)> {
     let reduce = programs.reduce.map(|id| (id, "the reduce program"));

@@ -3,12 +3,8 @@
 mod successes;
 
 use super::{
-    audience, damage,
-    files::InputFiles,
-    native, origins,
-    server::ControlServer,
-    steering,
-    submit::{self, PreparedJob},
+    audience, damage, files::InputFiles, native, origins, prepared::PreparedJob, programs,
+    server::ControlServer, steering, submit,
 };
 use crate::{
     blobs::trees,
@@ -97,7 +93,7 @@ async fn prepare(
         native::prepare(server, &native.needs, options, programs.reduce).await?;
         0
     } else {
-        submit::prepare(server, &programs).await?
+        programs::prepare(server, &programs).await?
     };
     let successes = if request.failed {
         Some(Successes::open(server, id, &earlier.spec, earlier.finals, earlier.bequest).await?)

@@ -2,35 +2,37 @@
 //! writes it to disk.
 
 use super::{
-    audience, budget, files::InputFiles, naming, native, origins, programs, quote,
-    server::ControlServer, working_folder,
+    audience, budget,
+    files::InputFiles,
+    naming, native, origins,
+    prepared::PreparedJob,
+    programs::{self, len_of},
+    quote,
+    server::ControlServer,
+    working_folder,
 };
 use crate::{
     compute::{
         job_blobs, pins,
-        results::{
-            inherited::{EarlierSteps, Inherited},
-            pin_outputs,
-        },
+        results::{inherited::EarlierSteps, pin_outputs},
         split::{self, Described, SplitError, SplitInput},
     },
     views::{answer, detail, needs, trust},
 };
 use pocketmesh_api::{
-    Answer, Attached, Code, Failure, Input, JobPrograms, Limits, Refusal, RunJob, Start, SubmitJob,
+    Answer, Attached, Code, Failure, Input, Limits, Quote, Refusal, RunJob, Start, SubmitJob,
     Submitted,
 };
 use pocketmesh_host::answers::{on_disk, put_failure};
 use pocketmesh_io::{now, spawn_blocking};
 use pocketmesh_protocol::{
-    FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission,
+    FanIn, Inputs, JobOptions, ReduceSpec, Reply, Submission,
     compute::{Command, Placement},
 };
 use pocketmesh_types::{
-    BlobId, Checkpoint, Credits, JobId, JobSpec, Native, Output, PerGib, Price, TaskIndex,
-    UnixTime, job::TaskLimits, limits, placeholder::escape,
+    BlobId, Credits, JobId, JobSpec, Native, Output, PerGib, Price, UnixTime, job::TaskLimits,
+    limits, placeholder::escape,
 };
-use pocketmesh_wire::envelope;
 
 /// The highest price for a job that names none: ten times what a peer asks by default.
 pub const DEFAULT_CEILING: Price = Price(1_000);
@@ -41,6 +43,14 @@ const DEFAULT_PER_GIB: PerGib = PerGib(25_000);
 /// Accepts a job. When this returns, the job survives a restart.
 pub async fn submit(server: &ControlServer, request: SubmitJob) -> Answer<Submitted> {
     hand_over(server, assemble(server, request).await?).await
+}
+
+/// Checks a job as a submission does, and returns its price and promise.
+pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> {
+    let prepared = assemble(server, request).await?;
+    let quote = quote::of(server, &prepared).await?;
+    budget::check_new(server, &prepared).await?;
+    Ok(quote)
 }
 
 /// Quotes a job, and accepts it if the conditions of the request hold. The input is split once.
@@ -107,7 +117,7 @@ async fn assemble_run(
     } else if is_compiled && left == limits.memory {
         len_of(server, request.program)?
     } else {
-        prepare(server, &programs).await?
+        programs::prepare(server, &programs).await?
     };
     let reduce = match request.reduce {
         None => None,
@@ -217,58 +227,6 @@ pub(super) fn limits_of(
     } else {
         given.with_fuel_for_time(others).over(others)
     }
-}
-
-/// A job whose programs, files and inputs are checked, and in the store.
-pub struct PreparedJob {
-    pub job: JobSpec,
-    pub inputs: Inputs,
-    pub reduce: Option<ReduceSpec>,
-    pub options: JobOptions,
-    pub placement: Placement,
-    /// What native tasks of an earlier job have saved.
-    pub checkpoints: Vec<(TaskIndex, Checkpoint)>,
-    /// Results of an earlier job that count for this one too.
-    pub results: Vec<FinalTask>,
-    /// How these, and the results of earlier steps, were checked.
-    pub inherited: Option<Inherited>,
-    /// What the owner should know about the input.
-    pub notes: Vec<String>,
-}
-
-impl PreparedJob {
-    pub fn id(&self) -> JobId {
-        JobId(envelope::id(&self.job.clone().into()))
-    }
-
-    /// Whether all devices that may work for it do so without pay.
-    pub fn is_free(&self) -> bool {
-        self.options.fleet_only || self.job.is_native()
-    }
-
-    /// Checks the job, and that each level of its reduction can be a job too.
-    pub fn check(&self) -> Result<(), Refusal> {
-        self.job.check().map_err(Refusal::Bounds)?;
-        let Some(reduce) = &self.reduce else {
-            return Ok(());
-        };
-        let level = JobSpec {
-            name: format!("{}-reduce-99", self.job.name),
-            args: reduce.args.clone(),
-            program: reduce.program,
-            program_len: reduce.program_len,
-            ..self.job.for_reduction()
-        };
-        level.check().map_err(Refusal::Bounds)
-    }
-}
-
-/// Checks and compiles the programs of a job. Returns the length of its program.
-pub async fn prepare(server: &ControlServer, programs: &JobPrograms) -> Answer<u64> {
-    if !programs::check(server, *programs).await?.compiled {
-        programs::compile(server, *programs).await?;
-    }
-    len_of(server, programs.program)
 }
 
 /// Passes a job to the protocol. When this returns, the job survives a restart.
@@ -407,10 +365,6 @@ fn check_input_name(name: &str, input: &Input, files: &InputFiles) -> Result<(),
         Input::None | Input::Range { .. } => Err(Refusal::NoInput(name.into())),
         Input::Split { .. } => files.check_input_name(name),
     }
-}
-
-fn len_of(server: &ControlServer, id: BlobId) -> Answer<u64> {
-    Ok(server.store.len(id).ok_or(Refusal::NoBlob(id))?)
 }
 
 /// A job's input, divided into tasks.

@@ -7,7 +7,12 @@ mod consents;
 mod custodian;
 pub mod entries;
 mod guest;
+mod jobs;
+mod record;
 mod steps;
+mod supervision;
+
+pub use jobs::{Jobs, SaveTicket, StartJob};
 
 use consents::Consents;
 use custodian::Custodian;
@@ -15,9 +20,7 @@ use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
-use pocketmesh_api::{
-    Answer, Api, Code, Failure, Local, RunJob, Start, endpoint::Items, run::RunLine, server::Tunnel,
-};
+use pocketmesh_api::{Answer, Api, Code, Failure, Local, server::Tunnel};
 use pocketmesh_home::Config;
 use pocketmesh_home::services::ServiceData;
 use pocketmesh_host::{
@@ -26,42 +29,14 @@ use pocketmesh_host::{
 };
 use pocketmesh_io::spawn;
 use pocketmesh_protocol::{Input, Peer};
-use pocketmesh_types::{BlobId, Hash, JobId, PeerId};
+use pocketmesh_types::{Hash, JobId, PeerId};
 use std::collections::BTreeSet;
-use std::{
-    fs::File,
-    io,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// As many as a command opens at once for the files of a job.
 const STREAMS_PER_PEER_MAX: usize = 64;
-
-/// Starts the job of a request.
-pub type StartJob = Box<dyn FnOnce(RunJob) -> BoxFuture<'static, Answer<Start>> + Send>;
-/// Notes on disk that a ticket stands for this job. It blocks.
-pub type SaveTicket = Box<dyn FnOnce(JobId) -> io::Result<()> + Send>;
-
-/// What a custodian needs of batch computing beyond the requests of the API.
-#[async_trait::async_trait]
-pub trait Jobs: Send + Sync {
-    /// Answers as `RUN_JOB` does, for a job that `start` starts.
-    async fn run_with(self: Arc<Self>, request: RunJob, start: StartJob) -> Answer<Items<RunLine>>;
-
-    /// A stored blob, and its length. It blocks.
-    fn open_blob(&self, id: BlobId) -> Option<(File, u64)>;
-
-    /// Checks a job, saves its ticket, and submits it. If the same request has brought an `earlier`
-    /// job, this answers with that one instead.
-    async fn start_once(
-        &self,
-        request: RunJob,
-        earlier: Option<JobId>,
-        save: SaveTicket,
-    ) -> Answer<Start>;
-}
 
 /// This device as a custodian, and as a device that asks one.
 pub struct Custody {

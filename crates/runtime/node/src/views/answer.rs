@@ -8,6 +8,7 @@ use pocketmesh_protocol::{
     AnswerRisk, Peer,
     compute::{job::view::JobView, verification::plan::AuditPlan},
 };
+use pocketmesh_types::JobSpec;
 
 /// The error rate that the owner of a job may rely on, with the risk for its whole answer.
 pub fn promise(peer: &Peer, results: &Results, view: JobView<'_>) -> Promise {
@@ -29,10 +30,14 @@ pub fn promise(peer: &Peer, results: &Results, view: JobView<'_>) -> Promise {
     }
 }
 
-/// The same for a job that is not submitted yet, and whose checks have this `promise`.
-pub fn beforehand(plan: &AuditPlan, promise: Promise, merged: bool) -> Promise {
+/// The same for a job that is not submitted yet.
+pub fn beforehand(peer: &Peer, job: &JobSpec, asked: Option<AnswerRisk>, merged: bool) -> Promise {
+    let risk = AnswerRisk::of(job.policy, asked, merged);
+    let mut plan =
+        AuditPlan::new(job.tasks, job.policy, job.check.is_some()).with_answer_risk(risk);
+    let promise = promise::beforehand(peer, job, &mut plan);
     let answer_risk = plan.answer_risk().and_then(|asked| {
-        let of_tasks = of_plan(plan, &promise)?;
+        let of_tasks = of_plan(&plan, &promise)?;
         Some(total(of_tasks, 0.0, merged.then_some(asked)))
     });
     Promise {

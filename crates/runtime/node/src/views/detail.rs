@@ -5,7 +5,7 @@ use crate::{
     credit::sum,
     shortage::Shortage,
     views::{
-        answer,
+        answer, cost,
         estimate::{estimate, native_ms},
         facts::JobFacts,
         job_transfer, promise, reasons, trust, wallet, warnings,
@@ -505,7 +505,7 @@ pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
 }
 
 fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {
-    promise::cost(facts.peer, view, facts.compute)
+    cost::of(facts.peer, view, facts.compute)
 }
 
 /// The latest events of a job, oldest first.

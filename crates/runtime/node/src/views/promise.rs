@@ -1,18 +1,14 @@
-//! States what error rate a job's owner may rely on, and what its verification has cost.
+//! States what error rate a job's owner may rely on.
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-mod pairs;
-
-use super::{answer, trust, wallet::levels_of, warnings};
-use crate::compute::Compute;
-use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
+use super::{trust, wallet::levels_of};
+use pocketmesh_api::{CheckedBy, Promise};
 use pocketmesh_protocol::{
-    AnswerRisk, Peer, TrustOptions,
+    Peer, TrustOptions,
     compute::{
         job::view::JobView,
         jobs::pairs::Paired,
-        status::Summary,
         verification::{
             audit::sizing::{self, AuditedBy, Ppm},
             cross_checks::tolerance::Level,
@@ -24,8 +20,8 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{Auditors, JobSpec, Policy, Regime, Target};
 
-/// The most refuted claims that are listed.
-const CLAIMS_LISTED_MAX: usize = 100;
+/// The audits that each window of a job with [`Paired`] results has had.
+const PAIRED_AUDITS: u32 = 10;
 
 /// The method by which a job's results are checked.
 pub fn regime_of(view: JobView<'_>) -> CheckedBy {
@@ -35,7 +31,7 @@ pub fn regime_of(view: JobView<'_>) -> CheckedBy {
     }
 }
 
-/// The error rate that the owner of a job may rely on. [`answer::promise`] completes it.
+/// The error rate that the owner of a job may rely on. [`super::answer::promise`] completes it.
 pub(super) fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
     let may_trust = view.is_running() && will_trust(peer, view.is_fleet_only(), view.trust());
     if may_trust || !trust::counts(peer, view).is_empty() {
@@ -97,7 +93,7 @@ pub(super) fn of_tasks(peer: &Peer, view: JobView<'_>) -> Promise {
         Policy::Replicas(seats) => of_replicas(seats, fastest),
         Policy::Audited(target) if view.plan().paired() != Paired::None => Promise {
             regime: regime_of(view),
-            ..pairs::promise(view.plan(), target, seen, workers, fastest)
+            ..of_pairs(view.plan(), target, seen, workers, fastest)
         },
         Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
@@ -119,18 +115,14 @@ pub(super) fn of_tasks(peer: &Peer, view: JobView<'_>) -> Promise {
 
 /// The error rate of a job that is not submitted yet, if it is too long for this device, and all
 /// connected peers work for it at the same pace.
-pub fn beforehand(peer: &Peer, job: &JobSpec, asked: Option<AnswerRisk>, merged: bool) -> Promise {
-    let has_check = job.check.is_some();
-    let risk = AnswerRisk::of(job.policy, asked, merged);
-    let mut plan = AuditPlan::new(job.tasks, job.policy, has_check).with_answer_risk(risk);
-    let promise = match job.policy {
+pub(super) fn beforehand(peer: &Peer, job: &JobSpec, plan: &mut AuditPlan) -> Promise {
+    match job.policy {
         Policy::Replicas(seats) => of_replicas(seats, assumed(Target::default())),
         Policy::Audited(target) => Promise {
-            by_check: has_check,
-            ..with_all_peers(peer, &mut plan, target)
+            by_check: job.check.is_some(),
+            ..with_all_peers(peer, plan, target)
         },
-    };
-    answer::beforehand(&plan, promise, merged)
+    }
 }
 
 fn with_all_peers(peer: &Peer, plan: &mut AuditPlan, target: Target) -> Promise {
@@ -305,6 +297,51 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: BatchCounts, workers: usi
     }
 }
 
+/// The bound in the report of a stored job whose results are [`Paired`].
+///
+/// Each task has run on two peers. Faults that are independent of each other are practically always
+/// caught, and the bound is for a clique. `fastest` is the share of the seats that a clique of the
+/// fastest workers would get.
+fn of_pairs(
+    plan: &AuditPlan,
+    target: Target,
+    seen: BatchCounts,
+    workers: usize,
+    fastest: f64,
+) -> Promise {
+    // Every task has two seats, so the same number of claims covers half as many results.
+    let (window, ..) = expected(plan, target, seen, workers);
+    let audits = PAIRED_AUDITS.min(window);
+    let saboteurs = aim(seen, target).saboteurs;
+    let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
+    let (by, auditors) = if plan.has_delegated() {
+        (AuditedBy::Workers, Auditors::Mesh)
+    } else {
+        (AuditedBy::Requester, Auditors::Own)
+    };
+    let clique = sizing::replicas_bound(2, window, audits, fastest, by);
+    // Results with one seat were audited for the target instead.
+    let of_single_seats = if plan.paired() == Paired::Some {
+        error_of(target)
+    } else {
+        0.0
+    };
+    Promise {
+        regime: CheckedBy::Audits(Regime::Middle),
+        error: None,
+        by_check: false,
+        on_trust: false,
+        merged: false,
+        answer_risk: None,
+        clique_error: Some(clique.max(of_single_seats)),
+        saboteurs: share(saboteurs),
+        auditors: Some(auditors),
+        window,
+        audits,
+        executions: 2.0 + f64::from(audits) / f64::from(window.max(1)),
+    }
+}
+
 /// The expected results and audits of a window, and whether this peer does the audits.
 fn expected(
     plan: &AuditPlan,
@@ -317,52 +354,6 @@ fn expected(
         .usual;
     let sample = plan.sample(seen, workers, window, target);
     (window, sample.count, sample.is_own)
-}
-
-/// The effort that a job has taken so far.
-pub fn cost(peer: &Peer, view: JobView<'_>, compute: &Compute) -> Cost {
-    let notes = compute.notes(&view.id());
-    let (counts, done) = (view.counts(), f64::from(view.finals().len().max(1)));
-    let Summary {
-        paid,
-        workers,
-        caught,
-        since_restart,
-        alone_ms,
-        ..
-    } = view.summary(peer.reputation());
-    let claims = notes.map(|notes| &*notes.refuted).unwrap_or_default();
-    Cost {
-        executions: counts.executions,
-        own_runs: counts.own_runs,
-        paid,
-        paid_per_result: (paid + counts.own_runs) as f64 / done,
-        all_per_result: (counts.executions + counts.own_runs) as f64 / done,
-        audits: counts.audits,
-        checks: counts.checks,
-        windows_final: counts.windows,
-        windows_voided: counts.voided_windows,
-        refuted: u32::try_from(counts.refuted).unwrap_or(u32::MAX),
-        ran_once: answer::ran_once(peer, compute.results(), view),
-        reopened: warnings::reopened(peer, view),
-        workers: u32::try_from(workers).unwrap_or(u32::MAX),
-        saboteurs_seen: caught.min(workers) as f64 / workers.max(1) as f64,
-        since_restart,
-        alone_ms,
-        claims: claims
-            .iter()
-            .take(CLAIMS_LISTED_MAX)
-            .map(|refuted| RefutedClaim {
-                peer: refuted.worker,
-                task: view.spec().index_of(refuted.task),
-                proof: refuted
-                    .proof
-                    .as_ref()
-                    .filter(|path| path.exists())
-                    .map(|path| path.display().to_string()),
-            })
-            .collect(),
-    }
 }
 
 fn assumed(target: Target) -> f64 {

@@ -5,6 +5,7 @@
 
 pub mod auctions;
 pub mod earning;
+pub mod found;
 pub mod grid;
 pub mod probes;
 pub mod seats;
@@ -27,7 +28,7 @@ pub struct Observer {
     pub auctions: auctions::Auctions,
     pub seats: seats::Seats,
     pub probes: probes::Probes,
-    pub found: story::Found,
+    pub found: found::Found,
     pub log: JobLog,
     /// When this device has taken each of its leases.
     pub taken: BTreeMap<LeaseId, UnixTime>,

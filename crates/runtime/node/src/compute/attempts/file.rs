@@ -2,7 +2,10 @@
 //!
 //! Nothing is decided by it, so it is not synced. A power cut may lose its last lines.
 
-use crate::compute::{pins, results::Results};
+use crate::compute::{
+    pins,
+    results::{ATTEMPTS, Results},
+};
 use pocketmesh_api::attempt::{Attempt, AttemptState};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::files::unless_absent;
@@ -13,8 +16,6 @@ use std::{
     path::PathBuf,
 };
 
-/// Its name among the results of the job.
-pub const NAME: &str = "attempts";
 /// A page ends with the attempt that makes it so long.
 const PAGE_BYTES: usize = 1 << 20;
 
@@ -22,7 +23,7 @@ pub struct AttemptFile(PathBuf);
 
 impl AttemptFile {
     pub fn of(results: &Results, job: &JobId) -> Self {
-        Self(results.folder_of(job).join(NAME))
+        Self(results.folder_of(job).join(ATTEMPTS))
     }
 
     pub fn append(&self, attempt: &Attempt) -> io::Result<()> {

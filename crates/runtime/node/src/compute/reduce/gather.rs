@@ -3,17 +3,22 @@
 //!
 //! The bytes are copied from disk to disk, so memory does not grow with their number.
 
-use super::without_lookups;
-use crate::compute::results::{FilteredResults, stdout_of};
-use crate::compute::split::{SplitError, SplitInput, tabulate};
-use crate::shortage::Shortage;
+use crate::{
+    blobs::trees,
+    compute::{
+        results::{FilteredResults, stdout_of},
+        split::{SplitError, SplitInput, tabulate},
+    },
+    shortage::Shortage,
+};
 use pocketmesh_blobs::{
     Durability, Store,
     store::{GetError, PutError, Writer},
 };
+use pocketmesh_local::outlast;
 use pocketmesh_protocol::{FanIn, FinalTask};
 use pocketmesh_types::parts::{InvalidTable, Sources};
-use pocketmesh_types::{BlobId, Hash, JobId, Outcome, Output, TaskIndex, limits};
+use pocketmesh_types::{BlobId, Hash, JobId, Lookups, Outcome, Output, TaskIndex, limits};
 use std::io::{self, Read};
 
 /// Outputs with no more bytes than this in total are reduced here whatever the fan-in, because
@@ -284,6 +289,19 @@ fn copy(
             read => to(&piece[..read])?,
         }
     }
+}
+
+/// The outcome of a reduce program whose lookups are judged, and so are no file that it has left.
+pub fn without_lookups(store: &Store, outcome: Outcome) -> io::Result<Outcome> {
+    let files = outlast(|| trees::read_folder(store, outcome.files))?;
+    if Lookups::files_besides(&files) > 0 {
+        return Ok(outcome);
+    }
+    Ok(Outcome {
+        files: Output::of(&[]),
+        files_bytes: 0,
+        ..outcome
+    })
 }
 
 #[cfg(test)]

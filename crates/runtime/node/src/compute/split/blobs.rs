@@ -1,6 +1,6 @@
 //! The blobs of one file: read as one stream, and replaced if tasks are to read other bytes.
 
-use super::{PIECE_BYTES, SplitError};
+use super::SplitError;
 use pocketmesh_api::submit::SEGMENT_BYTES;
 use pocketmesh_blobs::{Durability, Store, store::Writer};
 use pocketmesh_types::{Hash, Output, limits};
@@ -9,6 +9,9 @@ use std::{
     io::{self, BufReader, Read},
     mem, slice,
 };
+
+/// The size of the pieces in which an input is written, and of parts that are worth a thread.
+pub const PIECE_BYTES: usize = 256 << 10;
 
 /// Reads blobs one after the other.
 pub struct Joined<'a> {

@@ -1,8 +1,10 @@
 //! Puts many small files into one part, so that a program starts once for all of them.
 
 use super::{
-    Described, PIECE_BYTES, SplitError, blobs::Joined, blobs_of, divide_file, files, lines::Rule,
-    split_bytes,
+    SplitError,
+    blobs::{Joined, PIECE_BYTES},
+    lines::Rule,
+    sources::{blobs_of, divide_file, files},
 };
 use pocketmesh_api::Source;
 use pocketmesh_blobs::{Durability, Store, store::Writer};
@@ -16,7 +18,7 @@ pub fn texts(
     sources: &[Source],
     rule: Rule,
     count: u64,
-) -> Result<Described, SplitError> {
+) -> Result<Vec<Source>, SplitError> {
     let mut parts = Vec::new();
     let mut open: Option<(Bundle, Vec<u8>)> = None;
     for file in files(sources) {
@@ -51,7 +53,7 @@ pub fn texts(
     if let Some((last, _)) = open {
         parts.push(last.finish(store, owner)?);
     }
-    split_bytes(store, &parts, None)
+    Ok(parts)
 }
 
 /// Packs `count` files into a tar archive for each task. It has no times and no owners.
@@ -60,7 +62,7 @@ pub fn archives(
     owner: Hash,
     sources: &[Source],
     count: u64,
-) -> Result<Described, SplitError> {
+) -> Result<Vec<Source>, SplitError> {
     let files: Vec<_> = files(sources).collect();
     let mut parts = Vec::new();
     for group in files.chunks(usize::try_from(count.max(1)).unwrap_or(usize::MAX)) {
@@ -84,7 +86,7 @@ pub fn archives(
             .map_err(cause)?;
         parts.push(bundle.finish(store, owner)?);
     }
-    split_bytes(store, &parts, None)
+    Ok(parts)
 }
 
 /// A part that is being written to a blob of its own.

@@ -1,6 +1,6 @@
 //! Writes the table that says which bytes are the input of which task. specs/protocol/jobs.md §8.
 
-use super::{Problem, SplitError, SplitInput};
+use super::{Problem, SplitError};
 use pocketmesh_blobs::{Durability, Store, store::Writer};
 use pocketmesh_types::parts::{Part, ROW_BYTES, SOURCE_BYTES, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
@@ -12,6 +12,18 @@ const ROWS_BYTES: usize = 64 << 10;
 const TABLE_BYTES_MAX: u64 = limits::TASKS_PER_JOB_MAX as u64 * ROW_BYTES
     + limits::SOURCES_PER_JOB_MAX as u64 * SOURCE_BYTES
     + 16;
+
+/// The inputs of a job's tasks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SplitInput {
+    /// The table of all parts, a blob in the store.
+    pub table: Output,
+    /// The blobs from which the parts are cut.
+    pub sources: Sources,
+    pub tasks: TaskIndex,
+    /// The longest part, in bytes.
+    pub longest: u64,
+}
 
 /// A table that is being written.
 pub struct Table {

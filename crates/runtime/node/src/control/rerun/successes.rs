@@ -3,11 +3,7 @@
 
 use crate::{
     compute::results::{ResultFilter, has_outputs, inherited::Inherited, pin_outputs},
-    control::{
-        ControlServer,
-        steering::steer,
-        submit::{self, PreparedJob},
-    },
+    control::{ControlServer, prepared::PreparedJob, steering::steer, submit},
 };
 use pocketmesh_api::{Answer, Code, Failure, JobState, Submitted};
 use pocketmesh_host::answers::on_disk;

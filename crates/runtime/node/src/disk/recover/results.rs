@@ -4,7 +4,9 @@
 use crate::{
     compute::{
         pins,
-        results::{ResultFilter, Results, has_outputs, loss::Expected, output_blobs, pin_outputs},
+        results::{
+            ResultFilter, Results, expected::Expected, has_outputs, output_blobs, pin_outputs,
+        },
     },
     disk::{set_aside, upgrade},
 };

@@ -6,7 +6,7 @@
 use crate::credit::sum;
 use pocketmesh_api::{Input, Spending, SubmitJob, custody::Terms};
 use pocketmesh_home::Size;
-use pocketmesh_types::{Credits, JobId, UnixTime};
+use pocketmesh_types::{Credits, JobId, PeerId, UnixTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -28,6 +28,9 @@ pub enum Refusal {
     #[error("the custodian keeps at most {JOBS_MAX} of your jobs: remove some with `job rm`")]
     Jobs,
 }
+
+/// The accounts of all guests, by the device of their consent.
+pub type Accounts = BTreeMap<PeerId, Account>;
 
 /// The spending of one guest, or of all guests without a consent of their own.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

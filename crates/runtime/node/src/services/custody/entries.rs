@@ -1,6 +1,6 @@
 //! What the custody of jobs keeps in the data folder.
 
-use super::{custodian::Accounts, steps::Records};
+use super::{account::Accounts, record::Records};
 use pocketmesh_home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_types::{Hash, JobId};
 use std::collections::BTreeMap;

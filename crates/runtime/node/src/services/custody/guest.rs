@@ -5,8 +5,9 @@ use super::{
     SaveTicket, StartJob,
     account::Refusal,
     consents::Allowance,
-    custodian::{Custodian, Statement, load},
+    custodian::{Custodian, load},
     steps,
+    supervision::Statement,
 };
 use futures::{StreamExt, TryStreamExt};
 use pocketmesh_api::{

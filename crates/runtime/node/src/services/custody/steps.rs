@@ -9,10 +9,11 @@ use super::{
     consents::Allowance,
     custodian::{Custodian, load},
     entries,
+    record::{Record, Records, Running},
 };
 use pocketmesh_api::{
     Answer, Code, Failure, InputFile, Refusal,
-    custody::{End, Privacy, STEPS_MAX, Steps, SubmitSteps},
+    custody::{End, STEPS_MAX, Steps, SubmitSteps},
 };
 use pocketmesh_host::answers::on_disk;
 use pocketmesh_io::{
@@ -21,9 +22,7 @@ use pocketmesh_io::{
     now, spawn, spawn_blocking, this_binary,
 };
 use pocketmesh_types::{JobId, Output, PeerId, tree};
-use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -43,33 +42,6 @@ const AGAIN_AFTER: Duration = Duration::from_secs(2);
 const KEPT_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 /// How much of the end of a process's errors is kept.
 const ERRORS_BYTES_MAX: usize = 2 << 10;
-
-pub type Records = BTreeMap<JobId, Record>;
-
-/// A job file that was handed over.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Record {
-    /// Its jobs are left empty: the tickets know them.
-    steps: Steps,
-    pub peer: PeerId,
-    /// `None` for a member, and for this device.
-    account: Option<PeerId>,
-    agreed: bool,
-    pub privacy: Privacy,
-}
-
-/// Steps whose process runs.
-pub struct Running {
-    pub record: Record,
-    /// Tells of their end. If it is dropped instead, the next start continues them.
-    ended: oneshot::Sender<()>,
-}
-
-impl Record {
-    fn is_open(&self) -> bool {
-        self.steps.end.is_none()
-    }
-}
 
 fn records(custodian: &Custodian) -> StateFile<Records> {
     let path = custodian.context.path(entries::STEPS);

@@ -14,31 +14,10 @@ use pocketmesh_protocol::{
     compute::{dispatch::leases::lease::Relation, job::view::JobView},
 };
 use pocketmesh_types::{PeerId, Price, Via};
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, VecDeque},
-};
+use std::{cmp::Reverse, collections::BTreeMap};
 
-/// The peers whose discovery is remembered after they have left.
-const FOUND_MAX: usize = 1024;
 /// The most peers in a story that were not hired. Anybody can answer an offer, under many keys.
 const UNHIRED_MAX: usize = 256;
-
-/// How this device learned of the last peers, the newest first.
-#[derive(Debug, Default)]
-pub struct Found(VecDeque<(PeerId, Via)>);
-
-impl Found {
-    pub fn add(&mut self, peer: PeerId, via: Via) {
-        self.0.truncate(FOUND_MAX - 1);
-        self.0.push_front((peer, via));
-    }
-
-    fn of(&self, peer: PeerId) -> Option<Via> {
-        let mut known = self.0.iter();
-        known.find_map(|&(known, via)| (known == peer).then_some(via))
-    }
-}
 
 /// `connected` says how the peers were found that are connected now.
 pub fn story(

@@ -3,6 +3,7 @@
 mod dialer;
 mod handshake;
 mod plain_http;
+mod serve;
 
 pub use dialer::ask_terms;
 
@@ -13,9 +14,8 @@ use crate::{
 };
 use dialer::{Answer, Dialer, Opened};
 use futures::future::OptionFuture;
-use handshake::Greeted;
 use parking_lot::Mutex;
-use pocketmesh_io::{Activity, Listener, Stream};
+use pocketmesh_io::{Activity, Stream};
 use pocketmesh_types::{PeerId, PerGib};
 use std::{
     io,
@@ -29,9 +29,6 @@ use tokio::{
     time::timeout,
 };
 
-/// More than an exit allows, so that a program gets the refusal and does not hang. QUIC has 256
-/// streams, and the mesh needs some.
-const CONNECTIONS_MAX: usize = 220;
 const REFUSALS_MAX: usize = 64;
 /// A refused upload is discarded until it pauses for the first span, or lasts the second.
 const LINGER_QUIET: Duration = Duration::from_secs(1);
@@ -97,21 +94,6 @@ struct Ending {
     has_answer: bool,
 }
 
-/// A connection that is reset when it is dropped before its end, so that its program sees an error.
-struct Local {
-    socket: Socket,
-    is_complete: bool,
-}
-
-impl Drop for Local {
-    fn drop(&mut self) {
-        if !self.is_complete {
-            // The connection may be gone.
-            let _ = self.socket.get_ref().set_zero_linger();
-        }
-    }
-}
-
 impl Proxy {
     /// It never pays more than `price`.
     pub fn new(host: Arc<dyn Host>, exit: PeerId, price: PerGib, mode: Mode) -> Self {
@@ -138,15 +120,6 @@ impl Proxy {
         socket.listen(1024)
     }
 
-    /// Serves until it is dropped.
-    pub async fn run(self: Arc<Self>, listener: TcpListener) {
-        let mut listener = Listener::new(listener, CONNECTIONS_MAX);
-        loop {
-            let (socket, _) = listener.accept().await;
-            listener.spawn(Arc::clone(&self).serve(socket));
-        }
-    }
-
     /// Each target that is not reached from now on, or whose connection is lost.
     pub fn refusals(&self) -> broadcast::Receiver<(String, Refusal)> {
         self.refusals.subscribe()
@@ -170,36 +143,6 @@ impl Proxy {
     async fn connect(&self, target: Target) -> Result<Opened, Refusal> {
         let opened = self.dialer.open(&target, self.price).await;
         opened.inspect_err(|&refusal| self.report(&target, refusal))
-    }
-
-    async fn serve(self: Arc<Self>, socket: TcpStream) -> Option<()> {
-        let _counted = self.connections.guard();
-        let mut socket = BufReader::with_capacity(1024, socket);
-        let greeted = match &self.mode {
-            Mode::Internet { password } => {
-                Some(handshake::greet(&self, &mut socket, password.as_deref()).await?)
-            }
-            Mode::Forward(name) => {
-                let opened = self.connect(Target::Exposed(name.clone())).await;
-                opened.ok().map(Greeted::from)
-            }
-        };
-        let mut local = Local {
-            socket,
-            is_complete: false,
-        };
-        let Greeted { opened, request } = greeted?;
-        let ending = match request {
-            None => self.carry(&mut local.socket, opened).await,
-            Some(request) => plain_http::forward(request, &self, &mut local.socket, opened)
-                .await
-                .ok()?,
-        };
-        local.is_complete = ending.is_complete;
-        if ending.has_answer {
-            linger(&mut local.socket).await;
-        }
-        Some(())
     }
 
     /// Drives a tunnel to its end, and resumes it whenever its stream is lost.

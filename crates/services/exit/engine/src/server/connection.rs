@@ -4,19 +4,19 @@
 mod tests;
 
 use super::{
-    Exit, refuse,
+    Exit,
     sessions::{Command, Session},
 };
 use crate::{
-    Client, Destination, Policy, Refusal, Socket, hello, log,
+    Client, Destination, Policy, Refusal, Socket, Terms, hello, log,
     policy::Route,
     quota::Permit,
-    request::{self, Target},
+    request::{self, FRAMING, Target},
     tunnel::{Event, RESUME_WITHIN, Tunnel},
 };
 use futures::{StreamExt, future::OptionFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use pocketmesh_io::{BoxStream, STALL_TIMEOUT};
+use pocketmesh_io::{BoxStream, Framed, STALL_TIMEOUT};
 use pocketmesh_types::{PerGib, rental::HOUR};
 use std::{
     io,
@@ -356,4 +356,17 @@ async fn resume(tunnel: &mut Tunnel, mut stream: BoxStream, received: u64) -> io
     let answer = Ok::<_, Refusal>(tunnel.received());
     request::send(&mut stream, &answer).await?;
     tunnel.resume(stream, received).map_err(io::Error::other)
+}
+
+pub async fn conclude(stream: BoxStream, answer: Result<Terms, Refusal>) -> io::Result<()> {
+    let mut stream = Framed::new(stream, FRAMING);
+    stream.send(&answer).await?;
+    stream.close().await
+}
+
+/// Tells the client, and returns the refusal as an error.
+pub async fn refuse(stream: BoxStream, refusal: Refusal) -> io::Error {
+    // The client may be gone.
+    let _ = conclude(stream, Err(refusal)).await;
+    io::Error::other(refusal)
 }

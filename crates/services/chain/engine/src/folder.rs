@@ -117,6 +117,11 @@ impl Folder {
         Self(data_dir.join("chain"))
     }
 
+    /// The one that has this file.
+    pub fn around(file: &Path) -> Self {
+        Self(file.parent().unwrap_or(file).into())
+    }
+
     /// The file that has the payment key, as 64 hexadecimal digits.
     pub fn key_file(&self) -> PathBuf {
         self.0.join(KEY)

@@ -2,6 +2,7 @@
 //! specs/protocol/chain.md §7, §9.
 
 use super::host::Host;
+use crate::entries;
 use crate::{
     api::ChainStatus,
     wallet::{EVENTS_WITHIN, open_in},
@@ -45,7 +46,7 @@ pub struct Settlement {
 impl Settlement {
     pub fn start(context: Context) -> Arc<Self> {
         let settlement = Arc::new(Self {
-            folder: context.with_home(|home| Folder::of(home.dir())),
+            folder: Folder::around(&context.path(entries::FILES)),
             waiting: Mutex::default(),
             status: Mutex::default(),
         });

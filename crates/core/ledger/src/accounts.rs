@@ -11,9 +11,8 @@ mod gifts;
 mod opening;
 mod standing;
 
-pub use favours::{Favours, LEVERAGE};
-pub use gifts::Gift;
-pub use opening::{LaneState, Opening};
+pub use crate::record::{Favours, Gift, LaneState, Opening};
+pub use favours::LEVERAGE;
 pub use standing::Standing;
 
 use crate::{

@@ -1,26 +1,16 @@
 //! How far each agreement is paid. A unit of a service is paid at most once.
 //! specs/protocol/meters.md §3.
 
+pub use crate::record::PaidUntil;
+
 use crate::record::Debtor;
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{AgreementId, PeerId, Service, Usage, limits};
-use serde::{Deserialize, Serialize};
 
 /// The agreements with all counterparties. Those with one peer are in the order of their last
 /// payments, the oldest first.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Agreements(BTreeMap<PeerId, Vec<PaidUntil>>);
-
-/// How far one agreement is paid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PaidUntil {
-    /// The side that pays.
-    pub by: Debtor,
-    pub service: Service,
-    pub agreement: AgreementId,
-    /// The first unit that can still be paid.
-    pub next: u64,
-}
 
 impl Agreements {
     /// The first unit of an agreement that can still be paid.

@@ -8,51 +8,22 @@
 //! After each entry the sum of all debits equals the sum of all credits. An entry that would break
 //! this, or that would overflow a sum, is refused and changes nothing. No amount is rounded.
 
+mod account;
 mod balance;
 mod opening;
+mod refused;
 mod series;
 
+pub use account::{Account, Book};
 pub use balance::Balance;
 pub use opening::Sums;
-pub use series::{Series, TransferId};
+pub use refused::Refused;
+pub use series::{Series, Transfer, TransferId};
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use balance::{Side, Totals};
 use pocketmesh_types::{Credits, PeerId, limits};
 use series::{Progress, Seen};
-
-/// An account.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Account {
-    /// What all peers have promised us for work, or given back to us.
-    Revenue,
-    /// What we have promised all peers for work, or given back to them.
-    Expense,
-    /// An account with one counterparty.
-    With(PeerId, Book),
-}
-
-/// The accounts with one counterparty.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Book {
-    /// What the peer owes us: debits less credits.
-    Receivable,
-    /// What we owe the peer: credits less debits.
-    Payable,
-    /// Debts of the peer that we have given up.
-    WrittenOff,
-    /// Debts that a settlement driver settled outside these books.
-    Settled,
-}
-
-/// An amount that moves from one account to another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Transfer {
-    pub id: TransferId,
-    pub debit: Account,
-    pub credit: Account,
-    pub amount: Credits,
-}
 
 /// Names a reservation. Ids are not reused, and no reservation outlives a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,41 +44,6 @@ pub enum Posted {
     Now,
     /// The transfer had been posted before; nothing changed.
     Before,
-}
-
-/// Why an entry was refused. A refused entry changes nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
-    #[error("debit and credit are not two accounts of one counterparty")]
-    Accounts,
-    #[error("a balance would exceed its limit")]
-    Overflow,
-    /// More would be taken out of an account than it holds.
-    #[error(
-        "the account holds {held} atto-credits, less than the {asked} requested",
-        held = .held.0,
-        asked = .asked.0
-    )]
-    Short {
-        /// The balance of the account, less what is reserved.
-        held: Credits,
-        asked: Credits,
-    },
-    #[error("transfer {0} was posted with other contents")]
-    Conflict(u64),
-    #[error("transfer {found} arrived while {expected} is next")]
-    Gap { expected: u64, found: u64 },
-    #[error("the amount is not reserved")]
-    NotReserved,
-    #[error(
-        "{max} reservations are open with this peer",
-        max = limits::RESERVATIONS_PER_PEER_MAX
-    )]
-    TooManyReservations,
-    #[error("there are accounts with {max} peers already", max = limits::COUNTERPARTIES_MAX)]
-    TooManyPeers,
-    #[error("debits and credits would differ; this is a bug, and nothing was entered")]
-    Unbalanced,
 }
 
 /// The accounts with one counterparty. Their size is bounded.

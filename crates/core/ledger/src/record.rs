@@ -7,11 +7,11 @@
 //! A checkpoint states sums instead of statements. Its owner vouches for them, and an audit
 //! compares them with the earlier records.
 
-use crate::accounts::{Gift, Opening};
+use crate::books::Sums;
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
-    Bytes, Credits, Hash, JobId, PaymentAck, PeerId, Receipt, ReceiptId, Signed, Statement,
-    TaskCharge, TaskIndex, Usage, Voucher, limits,
+    AgreementId, Bytes, Credits, Fuel, Hash, JobId, PaymentAck, PeerId, Receipt, ReceiptId,
+    Service, Signed, Statement, TaskCharge, TaskIndex, Usage, Voucher, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -293,4 +293,81 @@ fn other_kind(what: &'static str, at: usize) -> Unreadable {
         at,
         reason: "it is a statement of another kind".into(),
     }
+}
+
+/// All that one peer has ever given to another.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gift {
+    /// The part of the project's vouchers that it need not honour.
+    pub amount: Credits,
+    /// The processor time of the tasks, as the giver has measured it.
+    pub time_ms: u64,
+}
+
+/// For how much fuel each of two peers has precedence at the other.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Favours {
+    /// The peer's precedence here.
+    pub owed_by_us: Fuel,
+    /// Ours there.
+    pub owes_us: Fuel,
+}
+
+/// The accounts with one peer at a checkpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Opening {
+    pub peer: PeerId,
+    /// Everything ever posted to the accounts with it.
+    pub sums: Sums,
+    /// Our channels of vouchers to it.
+    pub given: Vec<LaneState>,
+    /// Its channels of vouchers to us.
+    pub received: Vec<LaneState>,
+    /// The peer's newest voucher, sealed.
+    pub newest: Option<Bytes>,
+    /// Our newest voucher to it, sealed. A stored checkpoint may lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_given: Option<Bytes>,
+    /// Our last payment, if the peer has not acknowledged it.
+    pub unacknowledged: Option<Payment>,
+    /// How far the agreements with it are paid, the most recently paid one last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreements: Vec<PaidUntil>,
+    /// The parts of its debt that are for services. A stored checkpoint may lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub debts: Vec<(Service, Credits)>,
+    /// By the side whose debts they have cancelled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gifts: Vec<(Debtor, Gift)>,
+    /// If a stored checkpoint lacks them, they follow from the balance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub favours: Option<Favours>,
+}
+
+/// The state of one channel of vouchers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneState {
+    pub lane: u32,
+    /// The sum of all its receipts.
+    pub cumulative: Credits,
+    /// The number of its receipts.
+    pub receipts: u64,
+    /// The peaks of the [`Frontier`](pocketmesh_types::merkle::Frontier) over the ids of its receipts.
+    pub peaks: Vec<Hash>,
+    /// The newest root, if the first receipts of the channel were forgotten.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root: Option<Hash>,
+    /// The amount that the payee has acknowledged. Zero for a channel to us.
+    pub acknowledged: Credits,
+}
+
+/// How far one agreement is paid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaidUntil {
+    /// The side that pays.
+    pub by: Debtor,
+    pub service: Service,
+    pub agreement: AgreementId,
+    /// The first unit that can still be paid.
+    pub next: u64,
 }

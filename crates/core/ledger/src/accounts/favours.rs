@@ -4,23 +4,13 @@
 //! derive it from the same receipts, so it needs no message.
 
 use super::{Accounts, Standing};
-use crate::record::{Debtor, Opened};
+use crate::record::{Debtor, Favours, Opened};
 use pocketmesh_types::{Charge, Credits, Fuel, PeerId};
-use serde::{Deserialize, Serialize};
 
 /// A unit of work earns precedence for this many. With less, it is used up before a job ends.
 pub const LEVERAGE: u64 = 4;
 /// Other services count as the fuel that their amount buys at the default price, in atto-credits.
 const USUAL_PRICE: u128 = 100;
-
-/// For how much fuel each of two peers has precedence at the other.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Favours {
-    /// The peer's precedence here.
-    pub owed_by_us: Fuel,
-    /// Ours there.
-    pub owes_us: Fuel,
-}
 
 impl Favours {
     /// Those of a balance whose receipts are not known any more.

@@ -7,19 +7,9 @@
 use super::{Accounts, Applied, Wrong};
 use crate::{
     books::{Account, Book, Series},
-    record::Debtor,
+    record::{Debtor, Gift},
 };
-use pocketmesh_types::{Credits, PeerId};
-use serde::{Deserialize, Serialize};
-
-/// All that one peer has ever given to another.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gift {
-    /// The part of the project's vouchers that it need not honour.
-    pub amount: Credits,
-    /// The processor time of the tasks, as the giver has measured it.
-    pub time_ms: u64,
-}
+use pocketmesh_types::PeerId;
 
 impl Accounts {
     /// The gifts between us and `peer` that have cancelled debts of `debtor`.

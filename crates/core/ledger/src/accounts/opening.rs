@@ -3,48 +3,15 @@
 
 use super::{Accounts, Applied, Favours, Gift, Standing, Wrong};
 use crate::{
-    agreements::PaidUntil,
     books::Sums,
     channels::Channel,
-    record::{Content, Debtor, Payment},
+    record::{Content, Debtor, LaneState, Opening},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use pocketmesh_types::{Bytes, Credits, Hash, PeerId, Service, merkle::Frontier};
-use serde::{Deserialize, Serialize};
+use pocketmesh_types::{Credits, PeerId, merkle::Frontier};
 
 /// Ranges of tasks in one record. They take some 10 MiB at most; a journal record may have 64 MiB.
 const RANGES_PER_RECORD: usize = 1 << 20;
-
-/// The accounts with one peer at a checkpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opening {
-    pub peer: PeerId,
-    /// Everything ever posted to the accounts with it.
-    pub sums: Sums,
-    /// Our channels of vouchers to it.
-    pub given: Vec<LaneState>,
-    /// Its channels of vouchers to us.
-    pub received: Vec<LaneState>,
-    /// The peer's newest voucher, sealed.
-    pub newest: Option<Bytes>,
-    /// Our newest voucher to it, sealed. A stored checkpoint may lack it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub newest_given: Option<Bytes>,
-    /// Our last payment, if the peer has not acknowledged it.
-    pub unacknowledged: Option<Payment>,
-    /// How far the agreements with it are paid, the most recently paid one last.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub agreements: Vec<PaidUntil>,
-    /// The parts of its debt that are for services. A stored checkpoint may lack them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub debts: Vec<(Service, Credits)>,
-    /// By the side whose debts they have cancelled.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub gifts: Vec<(Debtor, Gift)>,
-    /// If a stored checkpoint lacks them, they follow from the balance.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub favours: Option<Favours>,
-}
 
 impl Opening {
     /// The accounts with a peer with which nothing was posted.
@@ -63,23 +30,6 @@ impl Opening {
             favours: None,
         }
     }
-}
-
-/// The state of one channel of vouchers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneState {
-    pub lane: u32,
-    /// The sum of all its receipts.
-    pub cumulative: Credits,
-    /// The number of its receipts.
-    pub receipts: u64,
-    /// The peaks of the [`Frontier`] over the ids of its receipts.
-    pub peaks: Vec<Hash>,
-    /// The newest root, if the first receipts of the channel were forgotten.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub root: Option<Hash>,
-    /// The amount that the payee has acknowledged. Zero for a channel to us.
-    pub acknowledged: Credits,
 }
 
 impl LaneState {

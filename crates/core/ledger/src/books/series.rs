@@ -4,9 +4,9 @@
 //! even if its contents are forgotten. The contents of the last few are remembered, which reveals
 //! an id that was used for two different transfers.
 
-use super::Transfer;
+use super::account::Account;
 use alloc::collections::VecDeque;
-use pocketmesh_types::{Hash, PeerId};
+use pocketmesh_types::{Credits, Hash, PeerId};
 
 /// Transfers of each series whose contents are remembered. A repetition of an older one is
 /// recognised by its number alone.
@@ -124,4 +124,13 @@ fn digest(transfer: &Transfer) -> Hash {
             &transfer.amount.0.to_be_bytes(),
         ],
     )
+}
+
+/// An amount that moves from one account to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Transfer {
+    pub id: TransferId,
+    pub debit: Account,
+    pub credit: Account,
+    pub amount: Credits,
 }

@@ -30,6 +30,7 @@ pub mod market;
 pub mod options;
 pub mod pay;
 mod record;
+mod starting;
 pub mod status;
 pub mod strategy;
 mod timer;
@@ -37,11 +38,11 @@ pub mod verification;
 pub mod worker;
 
 pub use effect::{Attempt, Check, Effect, NativeRun, Run};
-pub use event::{Event, LeaseEnded, Retry};
+pub use event::{Event, Retry};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
 pub use options::{AnswerRisk, FanIn, Inputs, JobOptions, Placement, ReduceSpec, TrustOptions};
 pub use record::{Course, FinalTask, Record, ReduceError};
-pub use status::End;
+pub use status::{End, LeaseEnded};
 pub use timer::Timer;
 
 use crate::{

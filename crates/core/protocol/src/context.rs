@@ -1,7 +1,6 @@
 //! What all state machines of a peer share while it handles one input: its configuration, the time,
 //! random numbers, timers, and the list of effects.
 
-use crate::measures::Measures;
 use crate::{
     admission::Admission,
     capacity::Capacity,
@@ -14,10 +13,10 @@ use crate::{
     settlement::{self, SettlementConfig},
     timers::Timers,
 };
+use crate::{input::Terms, measures::Measures};
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::priority::Applicant;
-use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
@@ -56,16 +55,6 @@ pub struct Config {
     pub salt_key: [u8; 32],
     /// Whom it serves without payment, and how it verifies statements about payment.
     pub settlement: SettlementConfig,
-}
-
-/// The fields of [`Config`] that the owner may change while the peer runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Terms {
-    pub ask: Price,
-    pub floor_per_gib: PerGib,
-    pub memory_max: u64,
-    pub task_time_max: Duration,
-    pub unpaid: Unpaid,
 }
 
 /// The environment of a peer's machines.

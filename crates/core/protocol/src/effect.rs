@@ -4,11 +4,8 @@
 //! people read in the log.
 
 use crate::{
-    compute,
     input::{CommandId, Item},
-    membership,
     record::{Record, RecordId},
-    services,
     settlement::{self, StoreId},
 };
 use alloc::{string::String, vec::Vec};
@@ -121,9 +118,9 @@ pub enum Effect {
     },
     /// Report an event for the log.
     Notify(Event),
-    Compute(compute::Effect),
-    Service(services::Effect),
-    Membership(membership::Effect),
+    Compute(crate::compute::Effect),
+    Service(ServiceEffect),
+    Membership(crate::membership::Effect),
 }
 
 impl From<settlement::Effect> for Effect {
@@ -184,5 +181,29 @@ pub enum Reply {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     Credit(settlement::Event),
-    Compute(compute::Event),
+    Compute(crate::compute::Event),
+}
+
+macro_rules! effects {
+    ($($service:ident($effect:ty),)+) => {
+        /// What the driver is to do for one service.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum ServiceEffect {
+            $($service($effect),)+
+        }
+
+        $(impl From<$effect> for Effect {
+            fn from(effect: $effect) -> Self {
+                Self::Service(ServiceEffect::$service(effect))
+            }
+        })+
+    };
+}
+
+effects! {
+    Relay(crate::services::relay::Effect),
+    Storage(crate::services::storage::Effect),
+    Sites(crate::services::sites::Effect),
+    Studies(crate::services::studies::Effect),
+    Exit(crate::services::exit::Effect),
 }

@@ -4,14 +4,7 @@
 //! counterpart.
 
 use crate::{
-    admission::Admission,
-    capacity::Equipment,
-    compute,
-    consent::Grants,
-    context::Terms,
-    fleet, measures, membership,
-    record::RecordId,
-    services::{deliveries, exit, relay, sites, storage, studies},
+    admission::Admission, capacity::Equipment, consent::Grants, measures, record::RecordId,
     settlement::StoreId,
 };
 use alloc::{
@@ -20,8 +13,10 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, Route, UnixTime};
+use pocketmesh_ledger::{driver::Backing, priority::Unpaid, record::Payment};
+use pocketmesh_types::{
+    BlobId, Bytes, JobId, NoBidReason, PeerId, PerGib, Prefix, Price, Route, UnixTime,
+};
 use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
@@ -196,21 +191,31 @@ pub enum Input {
     },
     /// The time of [`Peer::next_deadline`](crate::Peer::next_deadline) has come.
     DeadlineReached,
-    Compute(compute::Input),
-    Relay(relay::Input),
-    Storage(storage::Input),
-    Sites(sites::Input),
-    Studies(studies::Input),
-    Deliveries(deliveries::Input),
-    Exit(exit::Input),
+    Compute(crate::compute::Input),
+    Relay(crate::services::relay::Input),
+    Storage(crate::services::storage::Input),
+    Sites(crate::services::sites::Input),
+    Studies(crate::services::studies::Input),
+    Deliveries(crate::services::deliveries::Input),
+    Exit(crate::services::exit::Input),
     Measures(measures::Input),
-    Membership(membership::Input),
+    Membership(crate::membership::Input),
 }
 
 /// What the owner can ask for.
 #[derive(Debug, Clone)]
 pub enum Command {
-    Compute(compute::Command),
-    Fleet(fleet::Command),
-    Membership(membership::Command),
+    Compute(crate::compute::Command),
+    Fleet(crate::fleet::Command),
+    Membership(crate::membership::Command),
+}
+
+/// The fields of [`Config`](crate::Config) that the owner may change while the peer runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Terms {
+    pub ask: Price,
+    pub floor_per_gib: PerGib,
+    pub memory_max: u64,
+    pub task_time_max: Duration,
+    pub unpaid: Unpaid,
 }

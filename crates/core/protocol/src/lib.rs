@@ -50,10 +50,10 @@ pub use compute::{
     AnswerRisk, Check, End, Executed, FanIn, FinalTask, Gathered, Groups, Inputs, JobOptions,
     NoOutcome, ReduceError, ReduceSpec, Run, RunId, Submission, TrustOptions,
 };
-pub use context::{Config, Terms};
+pub use context::Config;
 pub use effect::{Effect, Event, Reply};
 pub use fleet::Command as FleetCommand;
-pub use input::{Command, CommandId, Input, Item, Transferred, Uploading};
+pub use input::{Command, CommandId, Input, Item, Terms, Transferred, Uploading};
 pub use peer::Peer;
 pub use record::{Record, RecordId};
 pub use timers::Timer;

@@ -10,14 +10,15 @@ mod member_list;
 mod members;
 mod owners;
 mod presence;
+mod refusal;
 mod seam;
 mod theft;
 
-pub use admin::Refusal;
 pub use guests::Person;
 pub use member_list::{MemberList, Place, Rejected, Vacancy};
 pub use members::{Member, Members};
 pub use owners::{Owner, Owners};
+pub use refusal::Refusal;
 pub use seam::{Command, Effect, Input, Papers, Record};
 
 use crate::{context::Context, effect::Reply, input::CommandId, record::RecordId};

@@ -17,7 +17,7 @@ use crate::{
     input::{Command, CommandId, Input},
     membership::{self, Membership, Papers},
     record::{Owner, Record, RecordId},
-    services::{Services, is_own, sites, storage, studies},
+    services::{Services, own::is_own, sites, storage, studies},
     settlement::{Refusal, StoreId},
     timers::Timer,
 };

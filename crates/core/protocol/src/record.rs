@@ -1,10 +1,6 @@
 //! What goes into the journal: the facts that a restart must not lose, each with the machine that
 //! owns it. specs/protocol/journal.md.
 
-use crate::{
-    compute, fleet, membership,
-    services::{sites, storage, studies},
-};
 use alloc::string::String;
 use core::fmt;
 use serde::{
@@ -34,7 +30,7 @@ macro_rules! owners {
         pub enum Record {
             $($owner($record),)*
             #[serde(untagged)]
-            Compute(compute::Record),
+            Compute(crate::compute::Record),
         }
 
         /// A machine that writes records.
@@ -69,16 +65,16 @@ macro_rules! owners {
 }
 
 owners! {
-    Fleet(fleet::Record),
-    Storage(storage::Record),
-    Sites(sites::Record),
-    Studies(studies::Record),
-    Membership(membership::Record),
+    Fleet(crate::fleet::Record),
+    Storage(crate::services::storage::Record),
+    Sites(crate::services::sites::Record),
+    Studies(crate::services::studies::Record),
+    Membership(crate::membership::Record),
 }
 
 impl Record {
     /// The record itself, if it is about computing.
-    pub fn as_compute(&self) -> Option<&compute::Record> {
+    pub fn as_compute(&self) -> Option<&crate::compute::Record> {
         match self {
             Self::Compute(record) => Some(record),
             _ => None,

@@ -6,55 +6,23 @@ mod carry_over;
 pub mod deliveries;
 pub mod exit;
 mod gauge;
+mod machine;
+pub(crate) mod own;
 pub mod relay;
+mod retries;
 pub mod sites;
 pub mod storage;
 pub mod studies;
 
+pub use crate::effect::ServiceEffect as Effect;
 pub use carry_over::CarryOver;
 
-use crate::{context::Context, fleet::Fleet, settlement::Paid};
-use core::time::Duration;
-use pocketmesh_types::{PeerId, Service, Usage, rental::HOUR};
+use crate::{context::Context, settlement::Paid};
+use machine::Machine;
+use pocketmesh_types::{PeerId, Service, Usage};
 
 /// How the CBOR of a [`Record`](crate::Record) begins that a later one will make needless.
 pub const PASSING_PREFIX: &[u8] = b"\xa1\x67Storage";
-
-macro_rules! effects {
-    ($($service:ident($effect:ty),)+) => {
-        /// What the driver is to do for one service.
-        #[derive(Debug, Clone, PartialEq, Eq)]
-        pub enum Effect {
-            $($service($effect),)+
-        }
-
-        $(impl From<$effect> for crate::Effect {
-            fn from(effect: $effect) -> Self {
-                Self::Service(Effect::$service(effect))
-            }
-        })+
-    };
-}
-
-effects! {
-    Relay(relay::Effect),
-    Storage(storage::Effect),
-    Sites(sites::Effect),
-    Studies(studies::Effect),
-    Exit(exit::Effect),
-}
-
-/// What concerns every service.
-trait Machine {
-    /// A peer bills us. The meters take the bill only if the service passes it on.
-    fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage);
-
-    /// A client has paid a bill of ours.
-    fn on_paid(&mut self, context: &mut Context, paid: Paid);
-
-    /// The session with a peer has ended.
-    fn on_disconnected(&mut self, context: &mut Context, peer: PeerId);
-}
 
 /// The machines of all services.
 #[derive(Debug, Default)]
@@ -113,26 +81,4 @@ impl Services {
             self.machine(service).on_disconnected(context, peer);
         }
     }
-}
-
-/// How a visit to a denied keeper or edge ends. It never reaches the driver.
-const DENIED: &str = "you have denied it, or the mesh has removed it: see `pocketmesh deny list`";
-
-/// The pause after a first failure. It doubles, up to the usual hour.
-const RETRY_AFTER: Duration = Duration::from_secs(2);
-
-/// The pause after this many attempts in vain.
-fn backoff(failures: u32) -> Duration {
-    RETRY_AFTER.saturating_mul(1 << failures.min(16)).min(HOUR)
-}
-
-/// Whether a peer is this device or a member of its fleet.
-pub(crate) fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
-    peer == context.config.me || fleet.is_member(context, &peer)
-}
-
-/// Whether a peer may get the owner's data without being named for it.
-/// specs/protocol/admission.md §6.
-pub(crate) fn may_receive(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
-    !context.admission.lacks_mesh || is_own(context, fleet, peer) || context.consent.trusts(&peer)
 }

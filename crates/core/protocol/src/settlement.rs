@@ -18,6 +18,7 @@
 //! | `debt_limits.rs` | on both sides: who has reached a limit of debt |
 //! | `meters.rs` | as the payee or the client of a service: what was served, billed and paid |
 
+mod agreement;
 mod bookkeeper;
 mod config;
 mod debt_limits;
@@ -31,10 +32,11 @@ mod shown;
 mod spent;
 mod worker;
 
+pub use agreement::Agreement;
 pub use config::SettlementConfig;
 pub use debt_limits::DebtLimits;
-pub use effect::{Effect, Event, Refusal, StoreId};
-pub use meters::{Agreement, Meters, Overbilled, Paid, PurchaseTerms, SaleTerms, Turnover};
+pub use effect::{Effect, Event, Overbilled, Refusal, StoreId};
+pub use meters::{Meters, Paid, PurchaseTerms, SaleTerms, Turnover};
 pub use worker::{Begin, first_cost};
 
 use alloc::{

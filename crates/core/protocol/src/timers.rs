@@ -1,10 +1,6 @@
 //! The timers of a peer. They live inside the state machine, and the driver learns only the next
 //! deadline. So no timer can fire after the state that it belonged to is gone.
 
-use crate::{
-    compute, fleet,
-    services::{sites, storage},
-};
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::Instant;
 
@@ -12,12 +8,12 @@ use pocketmesh_types::Instant;
 /// moves it. Timers with equal deadlines fire in the order of this list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    Compute(compute::Timer),
+    Compute(crate::compute::Timer),
     /// Unacknowledged payments are to be sent again.
     Retransmit,
-    Fleet(fleet::Timer),
-    Storage(storage::Timer),
-    Sites(sites::Timer),
+    Fleet(crate::fleet::Timer),
+    Storage(crate::services::storage::Timer),
+    Sites(crate::services::sites::Timer),
     /// Unpaid rounds and answers are to be billed again.
     UnpaidLots,
 }

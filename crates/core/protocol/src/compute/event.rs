@@ -1,9 +1,12 @@
 //! What the service of computing reports for the log.
 
-use super::{record::ReduceError, status::End};
+use super::{
+    record::ReduceError,
+    status::{End, LeaseEnded},
+};
 use core::time::Duration;
 use pocketmesh_types::{JobId, LeaseId, OfferId, PeerId, Price, TaskIndex};
-use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};
+use pocketmesh_wire::message::{Needs, Refusal, Standing};
 
 /// Something that has happened to a job, an offer or a lease. Events decide nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -153,14 +156,4 @@ pub enum Retry {
     DeviceInDoubt,
     /// Its owner has asked for retries.
     Asked,
-}
-
-/// Why a lease that we granted has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaseEnded {
-    Ended(EndReason),
-    /// The worker declined it or gave it up.
-    Declined(DeclineReason),
-    /// The worker disconnected and did not come back in time.
-    Disconnected,
 }

@@ -33,13 +33,13 @@ use super::{
     },
     options::{Inputs, JobOptions, Placement},
     pay::{budget::Budget, finals::Finals},
-    status::{Counts, Summary},
+    status::{Counts, Summary, Wait},
     strategy::Strategy,
     verification::{
         audit::{
             batches::BatchId,
             pending::{Audits, ClaimResults, Delivered, Draw},
-            sampling::{Auditing, Supply},
+            sampling::Auditing,
         },
         outputs::Outputs,
         plan::AuditPlan,
@@ -50,14 +50,16 @@ use super::{
         trust_samples::TrustSamples,
     },
 };
-use crate::{context::Context, record::RecordId, reputation::deliveries::Workload};
+use crate::{
+    compute::verification::audit::supply::Supply, context::Context, record::RecordId,
+    reputation::deliveries::Workload,
+};
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{
     ClaimId, Credits, Instant, JobId, JobSpec, LeaseId, Output, PeerId, TaskIndex, UnixTime,
 };
 use pocketmesh_wire::message::{EndReason, LeaseEnd};
-use view::JobView;
 
 /// The time between two checks of the leases.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -352,9 +354,8 @@ impl Job {
         self.life.end(End::Stopped);
     }
 
-    /// The deadline has passed.
-    pub fn expire(&mut self, context: &mut Context) {
-        let wait = JobView::of(self).wait(context);
+    /// The deadline has passed. `wait` is what the job's [`view`] says that it waits for.
+    pub fn expire(&mut self, context: &mut Context, wait: Option<Wait>) {
         self.life.on_deadline(wait.map(|wait| wait.reason));
         self.wind_up(context, End::Expired);
     }

@@ -582,7 +582,10 @@ impl Jobs {
 
     /// The deadline of a job has passed.
     pub fn on_deadline(&mut self, context: &mut Context, job: JobId) {
-        self.table.change(context, job, Job::expire);
+        self.table.change(context, job, |job, context| {
+            let wait = JobView::of(job).wait(context);
+            job.expire(context, wait);
+        });
         self.terminate_runs(context, job);
         self.after(context);
     }

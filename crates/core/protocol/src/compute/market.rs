@@ -23,3 +23,4 @@ pub mod refusals;
 pub mod sources;
 pub mod standing;
 pub mod turns;
+mod winner;

@@ -3,15 +3,11 @@
 //!
 //! A driver gets copies of them, so changing one changes no job.
 
-use crate::{
-    compute::{
-        LeaseEnded, dispatch::leases::lease::Relation, lifecycle::estimate::Bottleneck,
-        verification::groups::Census,
-    },
-    reputation::BatchCounts,
-};
+use super::dispatch::leases::relation::Relation;
+use crate::{compute::verification::groups::Census, reputation::BatchCounts};
 use core::time::Duration;
 use pocketmesh_types::{Credits, NoBidReason, PeerId, Price, Regime, TaskIndex, UnixTime, bytes};
+use pocketmesh_wire::message::{DeclineReason, EndReason};
 use serde::{Deserialize, Serialize};
 
 /// A job's progress, at one moment.
@@ -336,4 +332,23 @@ pub struct Release {
     pub at: UnixTime,
     /// Whether the owner has removed the job. Otherwise the owner has fetched its result.
     pub is_removed: bool,
+}
+
+/// Why a lease that we granted has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaseEnded {
+    Ended(EndReason),
+    /// The worker declined it or gave it up.
+    Declined(DeclineReason),
+    /// The worker disconnected and did not come back in time.
+    Disconnected,
+}
+
+/// Why strangers would not end a job sooner, however many and fast they were.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bottleneck {
+    /// This device would have to run nearly all their tasks again.
+    Checks,
+    /// The job's data would not reach them in time.
+    Line,
 }

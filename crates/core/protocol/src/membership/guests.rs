@@ -2,10 +2,10 @@
 //! specs/protocol/membership.md §7.
 
 use super::{
-    admin::Refusal,
     member_list::{MemberList, Place},
     members::Members,
 };
+use crate::membership::refusal::Refusal;
 use alloc::{
     collections::BTreeSet,
     string::{String, ToString},

@@ -19,7 +19,7 @@ use crate::{
     measures::Measures,
     membership::Membership,
     reputation::Reputation,
-    services::{self, Services},
+    services::{Services, own::may_receive},
     settlement,
 };
 use alloc::{
@@ -122,7 +122,7 @@ impl Peer {
 
     /// Whether a peer may get the owner's data without being named for it.
     pub fn may_receive(&self, peer: PeerId) -> bool {
-        services::may_receive(&self.context, &self.fleet, peer)
+        may_receive(&self.context, &self.fleet, peer)
     }
 
     /// Whether strangers may see one of our jobs.

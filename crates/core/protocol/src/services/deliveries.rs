@@ -1,9 +1,13 @@
 //! The pay for units that are delivered in single lots, such as rounds or answers. No later bill
 //! makes up for a lost one there, so the payee repeats it. specs/protocol/meters.md §2.
 
-use super::{Machine, backoff};
+mod seam;
+
+pub use seam::{Input, Lot};
+
 use crate::{
     context::Context,
+    services::{machine::Machine, retries::backoff},
     settlement::{Agreement, Paid, PurchaseTerms, SaleTerms},
     timers::Timer,
 };
@@ -13,25 +17,6 @@ use pocketmesh_wire::message::Bill;
 
 /// With [`backoff`], these take two hours. A new delivery or connection begins them anew.
 const REMINDERS_MAX: u32 = 12;
-
-/// Units that have gone from a payee to its client.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lot {
-    pub agreement: Agreement,
-    pub units: u64,
-    /// In nano-credits for each unit.
-    pub price: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Input {
-    /// The client has, or may have, received it.
-    Delivered(Lot),
-    /// This peer has received it, and pays even if the payee is away by now.
-    Received(Lot),
-}
-
-nest!(Deliveries: Input);
 
 #[derive(Debug, Default)]
 pub struct State {

@@ -3,9 +3,13 @@
 //! An exit bills the bytes that it has sent to a client. The client confirms those that its
 //! programs have taken, so a higher bill changes nothing.
 
-use super::Machine;
+mod seam;
+
+pub use seam::{Effect, Input};
+
 use crate::{
     context::Context,
+    services::machine::Machine,
     settlement::{Agreement, Paid, PurchaseTerms, SaleTerms},
 };
 use alloc::collections::BTreeMap;
@@ -17,29 +21,6 @@ const BILL_BYTES_MIN: u64 = 64 << 10;
 const NEW_EXITS_MAX: usize = 64;
 /// Absent clients whose unpaid bytes are remembered: twice the connections of an exit.
 const ARREARS_MAX: usize = 1024;
-
-/// Bytes from the internet since the last such input.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Input {
-    Sent {
-        client: PeerId,
-        bytes: u64,
-        price: PerGib,
-    },
-    Read {
-        exit: PeerId,
-        bytes: u64,
-        price: PerGib,
-    },
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
-    /// A client has paid for these bytes, with credit that we accept.
-    Paid { client: PeerId, bytes: u64 },
-}
-
-nest!(Exit: Input);
 
 /// This peer as an exit, and as the client of exits. A session has one agreement for each price.
 #[derive(Debug, Default)]

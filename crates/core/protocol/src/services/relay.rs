@@ -4,9 +4,13 @@
 //! client confirms the bytes of the connections that it has accepted. Each session is one
 //! agreement, which the relay names in its bills.
 
-use super::Machine;
+mod seam;
+
+pub use seam::{Effect, Input};
+
 use crate::{
     context::Context,
+    services::machine::Machine,
     settlement::{self, Agreement, Paid, PurchaseTerms, SaleTerms},
 };
 use alloc::collections::BTreeMap;
@@ -23,27 +27,6 @@ const UNSEEN_BYTES_MAX: u64 = 1 << 20;
 const TOLERANCE: u64 = 100;
 /// Relays that get their first payment from us in a day. Any offer can name a new one.
 const NEW_RELAYS_MAX: usize = 16;
-
-/// What the driver reports about relaying.
-#[derive(Debug, Clone)]
-pub enum Input {
-    /// The bytes that the network has counted since the last such input. The driver reports them
-    /// from time to time, even if there are none, and before a peer connects or disconnects.
-    Counted {
-        readings: BTreeMap<PeerId, Relayed>,
-        /// What this peer asks as a relay.
-        per_gib: PerGib,
-    },
-}
-
-/// What the driver is to do about relaying.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
-    /// Relay this many more bytes for a client, because it has paid for them.
-    Extend { client: PeerId, bytes: u64 },
-}
-
-nest!(Relay: Input);
 
 /// This peer as a relay, and as the client of relays.
 #[derive(Debug, Default)]

@@ -6,92 +6,22 @@
 mod dues;
 mod publisher;
 mod sales;
+mod seam;
 mod tabs;
 
 pub use publisher::Publisher;
-pub use sales::{Holding, Sale, Sales};
-pub use tabs::{Tab, Tabs};
+pub use sales::Sales;
+pub use seam::{Effect, Holding, Input, Record, Sale, Tab, Terms, Timer};
+pub use tabs::Tabs;
 
-use super::Machine;
-use crate::{RecordId, context::Context, fleet::Fleet, settlement::Paid};
-use alloc::{collections::BTreeMap, vec::Vec};
-use core::time::Duration;
-use pocketmesh_types::{
-    Hash, PeerId, Usage,
-    rental::HOUR,
-    site::{Edge, EdgePrices, Offer, Outline, SiteName, Verdict},
+use crate::{
+    RecordId, context::Context, fleet::Fleet, services::machine::Machine, settlement::Paid,
 };
-use serde::{Deserialize, Serialize};
-
-/// The owner's settings for both sides.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Terms {
-    /// What this device asks as an edge. A site keeps its first prices.
-    pub prices: EdgePrices,
-    pub prices_max: EdgePrices,
-    /// An edge that fails for this long is replaced.
-    pub patience: Duration,
-}
-
-impl Default for Terms {
-    fn default() -> Self {
-        // The rent is that of a keeper. The fee, and the tenfold, are *guesses*.
-        Self {
-            prices: EdgePrices { rent: 50, fee: 500 },
-            prices_max: EdgePrices {
-                rent: 500,
-                fee: 5000,
-            },
-            patience: HOUR,
-        }
-    }
-}
-
-/// What the driver reports about sites.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Input {
-    Terms(Terms),
-    /// What this edge has of a site: at the start, and after each change.
-    Held(SiteName, Option<Holding>),
-    /// A peer has shown us a head, as the publisher does in each visit.
-    Asked(SiteName, PeerId),
-    /// How an own site stands. `None` if this device no longer acts for it.
-    Outlined(SiteName, Option<Outline>),
-    /// Answers [`Effect::RequestQuotes`].
-    Quotes(SiteName, Vec<(PeerId, Offer)>),
-    /// An offer has come by itself.
-    Volunteered(SiteName, PeerId, Offer),
-    /// Answers [`Effect::Visit`].
-    Visited(SiteName, PeerId, Verdict),
-    /// The owner wants all edges visited now.
-    Check(SiteName),
-}
-
-/// What the driver is to do about sites.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
-    /// Ask other peers for their offers.
-    RequestQuotes(SiteName),
-    /// Sign and save the second list as the roster, if that still is the first.
-    Enrol(SiteName, Vec<Edge>, Vec<Edge>),
-    /// Show an edge the head, and challenge it with this seed.
-    Visit(SiteName, PeerId, Hash),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Timer {
-    Sales,
-    Publisher(SiteName),
-}
-
-/// Each record replaces the one before it about the same thing.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Record {
-    Sale(SiteName, Option<Sale>),
-    Tab(SiteName, PeerId, Option<Tab>),
-}
-
-nest!(Sites: Input, Timer, Record);
+use alloc::collections::BTreeMap;
+use pocketmesh_types::{
+    PeerId, Usage,
+    site::{EdgePrices, SiteName},
+};
 
 /// This peer as an edge, and as a publisher.
 #[derive(Debug, Default)]
@@ -120,7 +50,7 @@ impl State {
     ) -> EdgePrices {
         match self.sales.get(&name) {
             Some(sale) if sale.publisher == publisher => sale.prices,
-            _ if super::is_own(context, fleet, publisher) => EdgePrices::default(),
+            _ if crate::services::own::is_own(context, fleet, publisher) => EdgePrices::default(),
             _ => self.terms.prices,
         }
     }

@@ -1,6 +1,6 @@
 //! What settlement asks its caller to do, and what it reports.
 
-use super::Overbilled;
+use super::agreement::Agreement;
 use alloc::{boxed::Box, vec::Vec};
 use pocketmesh_ledger::{
     accounts::Wrong,
@@ -85,4 +85,12 @@ pub enum Refusal {
     /// start. The limit keeps others from filling the journal with them.
     #[error("it pays for unknown leases, and no more such payments are accepted before a restart")]
     UnknownLeases,
+}
+
+/// A payee has billed far more than we have confirmed, for longer than units take to arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Overbilled {
+    pub agreement: Agreement,
+    pub billed: u64,
+    pub confirmed: u64,
 }

@@ -1,6 +1,6 @@
 //! [`Meters`] bills, confirms and pays the units of every service. specs/protocol/meters.md.
 
-use super::bookkeeper::Bookkeeper;
+use super::{agreement::Agreement, bookkeeper::Bookkeeper, effect::Overbilled};
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
@@ -16,26 +16,6 @@ const IN_FLIGHT_MAX: Duration = Duration::from_secs(10);
 /// Sales whose unpaid bills outlast their end.
 const ENDED_MAX: usize = 4096;
 const DAY: Duration = Duration::from_secs(24 * 3600);
-
-/// An agreement, as one of its two sides knows it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Agreement {
-    /// The other side.
-    pub peer: PeerId,
-    pub service: Service,
-    pub id: AgreementId,
-}
-
-impl Agreement {
-    /// The agreement that a bill or a receipt from `peer` is about.
-    pub fn of(peer: PeerId, usage: &Usage) -> Self {
-        Self {
-            peer,
-            service: usage.service,
-            id: usage.agreement,
-        }
-    }
-}
 
 /// The terms on which this peer sells a service.
 #[derive(Debug, Clone, Copy)]
@@ -65,14 +45,6 @@ pub struct Paid {
     /// Whether its debt is covered, or within what we accept on trust for this service. If not, the
     /// payment should buy no more service, since promises cost nothing.
     pub is_trusted: bool,
-}
-
-/// A payee has billed far more than we have confirmed, for longer than units take to arrive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Overbilled {
-    pub agreement: Agreement,
-    pub billed: u64,
-    pub confirmed: u64,
 }
 
 /// What was paid for one service since the start.

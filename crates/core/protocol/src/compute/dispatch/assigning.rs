@@ -20,7 +20,7 @@ use crate::{
         verification::{
             audit::{
                 pending::{Audits, Held},
-                sampling::candidates,
+                supply::candidates,
             },
             cross_checks::candidates::Candidates,
             second_runs::SecondRuns,

@@ -10,6 +10,7 @@ pub(crate) mod first_tasks;
 pub mod heartbeats;
 pub mod lease;
 pub(crate) mod pacing;
+pub(crate) mod relation;
 pub mod roster;
 pub(crate) mod speed;
 pub(crate) mod watching;

@@ -3,6 +3,8 @@
 //!
 //! The same figures decide whether strangers are hired, and give the owner's forecast.
 
+pub use crate::compute::status::Bottleneck;
+
 use crate::input::Uploading;
 
 /// Strangers must be able to save this share of a job's time. *Guess*.
@@ -15,15 +17,6 @@ const LINE_MARGIN: f64 = 1.5;
 pub struct Checks {
     pub by_workers: f64,
     pub here: f64,
-}
-
-/// Why strangers would not end a job sooner, however many and fast they were.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Bottleneck {
-    /// This device would have to run nearly all their tasks again.
-    Checks,
-    /// The job's data would not reach them in time.
-    Line,
 }
 
 /// What this device's line allows other devices to do.

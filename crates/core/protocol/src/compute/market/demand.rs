@@ -1,7 +1,9 @@
 //! The offers of a job and their auctions. specs/protocol/auction.md, specs/protocol/jobs.md §3.
 
+pub use super::winner::Winner;
+
 use super::{
-    auction::{self, Book, Device, Group, PriceList, SealedBid, Seat, Terms},
+    auction::{self, Book, Device, Group, PriceList, SealedBid, Terms},
     lottery::{self, Reach, Turnout},
     refusals::Refusals,
     standing::{self, Award, Awards},
@@ -84,29 +86,6 @@ pub enum Eligibility {
     Unfit,
     /// It has failed this job or another, or the owner has denied it.
     Distrusted,
-}
-
-/// A winner of an auction.
-#[derive(Debug, Clone, Copy)]
-pub struct Winner {
-    pub(crate) worker: PeerId,
-    /// The prefix of its address when it named its price. It may be away when it is hired.
-    pub(crate) prefix: Option<Prefix>,
-    pub(crate) ask: Price,
-    pub(crate) price: Price,
-    pub(crate) device: Device,
-}
-
-impl Winner {
-    fn of(seat: &Seat) -> Self {
-        Self {
-            worker: seat.bid.bidder,
-            prefix: seat.bid.prefix,
-            ask: seat.bid.ask,
-            price: seat.price,
-            device: seat.bid.device,
-        }
-    }
 }
 
 /// The workers that a job has when an auction closes.

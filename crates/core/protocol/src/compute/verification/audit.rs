@@ -16,3 +16,4 @@ pub mod program_rules;
 pub mod program_runs;
 pub mod sampling;
 pub mod sizing;
+pub(crate) mod supply;

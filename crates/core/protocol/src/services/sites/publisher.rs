@@ -4,7 +4,10 @@ use super::{Effect, Tabs, Terms, Timer};
 use crate::{
     context::Context,
     fleet::Fleet,
-    services::{DENIED, backoff, is_own, may_receive},
+    services::{
+        own::{is_own, may_receive},
+        retries::{DENIED, backoff},
+    },
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

@@ -3,6 +3,7 @@
 use super::{
     Record, Timer,
     dues::{Dues, agreements, unit_prices},
+    seam::{Holding, Sale},
 };
 use crate::{
     context::Context,
@@ -15,24 +16,6 @@ use pocketmesh_types::{
     site::{EdgePrices, SiteName},
 };
 use pocketmesh_wire::message::Bill;
-use serde::{Deserialize, Serialize};
-
-/// A site in whose roster this edge has a place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Holding {
-    pub publisher: PeerId,
-    /// `None` while readers cannot get it here.
-    pub bytes: Option<u64>,
-}
-
-/// One site at this edge.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sale {
-    pub publisher: PeerId,
-    pub prices: EdgePrices,
-    unpaid: [u64; 2],
-    pub last_paid: Option<UnixTime>,
-}
 
 /// What a restart forgets, so that the time without a daemon is not billed.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@
 use super::{
     Record,
     dues::{Dues, agreements, unit_prices},
+    seam::Tab,
 };
 use crate::{RecordId, context::Context, settlement::PurchaseTerms};
 use alloc::collections::BTreeMap;
@@ -10,24 +11,11 @@ use core::time::Duration;
 use pocketmesh_types::{
     Hash, PeerId, UnixTime, limits,
     rental::DAY,
-    site::{EdgePrices, SiteName, Verdict},
+    site::{SiteName, Verdict},
 };
-use serde::{Deserialize, Serialize};
 
 /// An edge that has altered a byte is not hired for this long. Its line may have been to blame.
 const STRUCK_OFF_FOR: Duration = DAY.saturating_mul(30);
-
-/// One edge of one site.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tab {
-    /// Those of its first passed challenge.
-    pub prices: Option<EdgePrices>,
-    /// Since it has last passed one.
-    dues: Dues,
-    pub passed: Option<UnixTime>,
-    pub failing_since: Option<UnixTime>,
-    pub struck_off: Option<UnixTime>,
-}
 
 impl Tab {
     pub fn is_struck_off(&self, now: UnixTime) -> bool {

@@ -2,14 +2,17 @@
 //! custodian, who is replaced. specs/protocol/storage.md §4 and §5.
 
 use super::{
-    Contact, Effect, RentTerms, Tab, Timer, is_own,
+    Contact, Effect, RentTerms, Tab, Timer,
     placement::{Draw, ROOM_MIN},
     tabs::{Found, Tabs},
 };
 use crate::{
     context::Context,
     fleet::Fleet,
-    services::{DENIED, backoff, may_receive},
+    services::{
+        own::{is_own, may_receive},
+        retries::{DENIED, backoff},
+    },
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},

@@ -1,6 +1,6 @@
 //! When a client visits one keeper, and what it has found there since the start.
 
-use crate::services::{RETRY_AFTER, backoff};
+use crate::services::retries::{RETRY_AFTER, backoff};
 use pocketmesh_types::{
     Instant,
     rental::{Depth, HOUR, Head, Report, Visited},

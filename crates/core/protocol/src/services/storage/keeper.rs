@@ -1,14 +1,15 @@
 //! The keeper's decisions: who gets space, what it bills, and when data goes.
 //! specs/protocol/storage.md §6.
 
-use super::{
-    Effect, KeepTerms, Record, Timer, agreement,
-    gauge::{Gauge, share},
-    is_own,
-};
+use super::{Effect, KeepTerms, Record, Timer, seam::Rental};
 use crate::{
     context::Context,
     fleet::Fleet,
+    services::{
+        gauge::{Gauge, share},
+        own::is_own,
+        storage::agreement::agreement,
+    },
     settlement::{Paid, SaleTerms},
 };
 use alloc::collections::BTreeMap;
@@ -17,7 +18,6 @@ use pocketmesh_types::{
     rental::{GRACE_MAX, GRACE_MIN, HOUR, Holding, NOTICE, Quote, Refusal},
 };
 use pocketmesh_wire::message::Bill;
-use serde::{Deserialize, Serialize};
 
 /// Gifts take at most a quarter of the space, and strangers leave a quarter of the lockers free.
 const PARTS: usize = 4;
@@ -39,26 +39,6 @@ pub struct Keeper {
     age: u64,
     /// `None` while there is no rental.
     ticked: Option<Instant>,
-}
-
-/// One locker at this keeper. Times are seconds of its age.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rental {
-    /// The custodian, who pays.
-    pub client: PeerId,
-    /// The peer for whose sake the locker was admitted. That outlasts a restore on a new device.
-    sponsor: PeerId,
-    prefix: Option<Prefix>,
-    /// 0 for the own fleet.
-    pub price: u64,
-    pub used: u64,
-    gauge: Gauge,
-    began: u64,
-    paid_until: u64,
-    pub is_released: bool,
-    /// Whether its last payment was a mere promise, for more than we would give it.
-    is_uncovered: bool,
-    leaves_at: Option<u64>,
 }
 
 impl Rental {

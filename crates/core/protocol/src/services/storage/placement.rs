@@ -1,7 +1,6 @@
 //! Chooses the code and the keepers of a set. specs/protocol/storage.md §5.
 
-use super::is_own;
-use crate::{context::Context, fleet::Fleet};
+use crate::{context::Context, fleet::Fleet, services::own::is_own};
 use alloc::vec::Vec;
 use pocketmesh_types::{
     Hash, PeerId, limits,

@@ -1,17 +1,18 @@
 //! What a custodian must remember of its keepers: what each has earned, and how it has behaved.
 //! specs/protocol/storage.md §5.
 
-use super::{
-    Record, agreement,
-    gauge::{Gauge, share},
+use super::{Record, seam::Tab};
+use crate::{
+    RecordId,
+    context::Context,
+    services::{gauge::share, storage::agreement::agreement},
+    settlement::PurchaseTerms,
 };
-use crate::{RecordId, context::Context, settlement::PurchaseTerms};
 use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::{
     Hash, LockerId, PeerId, PerGib, UnixTime, Usage, limits,
     rental::{Challenge, DAY, Depth, GRACE_MAX, HOUR, Report, Visit},
 };
-use serde::{Deserialize, Serialize};
 
 /// Failed challenges that end a rental. The first may be a flipped bit.
 const STRIKES_MAX: u8 = 2;
@@ -34,22 +35,6 @@ struct Earned {
     keeper: PeerId,
     units: u64,
     seed: Hash,
-}
-
-/// One keeper of one locker.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tab {
-    /// Another custodian may have paid in any other term.
-    term: u64,
-    /// `None` for an inherited keeper that has not answered yet.
-    pub price: Option<u64>,
-    /// Since the last challenge.
-    gauge: Gauge,
-    pub(super) whole_at: u64,
-    pub challenged: UnixTime,
-    has_failed_last: bool,
-    strikes: u8,
-    pub failing_since: Option<UnixTime>,
 }
 
 impl Tab {

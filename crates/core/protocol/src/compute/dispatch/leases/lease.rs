@@ -1,5 +1,7 @@
 //! One lease, as the requester sees it. specs/protocol/leases.md §2.
 
+pub use super::relation::Relation;
+
 use super::{
     first_tasks::{Finding, FirstTasks},
     heartbeats::{HEARTBEAT, Heartbeats, MISSED_AFTER},
@@ -56,28 +58,6 @@ const OPEN_PER_QUOTA: usize = 3;
 /// The least of these, so that a worker with a small quota does not wait for a slow partner at
 /// once.
 const OPEN_MIN: usize = 64;
-
-/// What a worker is to us.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Relation {
-    /// It is in our fleet: believed, and unpaid.
-    Member,
-    /// It runs our native tasks, and we trust it: believed, and unpaid.
-    Lender,
-    /// It runs our tasks in the sandbox, and we trust it: believed, and paid.
-    Trusted,
-    /// Checked, and paid.
-    Stranger,
-    /// The same, but it was invited because it owes us work. Nobody drew it, so it checks nothing.
-    Debtor,
-}
-
-impl Relation {
-    /// Whether the results of such a worker need no checks.
-    pub fn is_believed(self) -> bool {
-        !matches!(self, Self::Stranger | Self::Debtor)
-    }
-}
 
 /// The worker that gets a lease, and at which price.
 #[derive(Debug, Clone, Copy)]

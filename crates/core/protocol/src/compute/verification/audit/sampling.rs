@@ -5,25 +5,16 @@ use super::{
     batches::{AuditBatch, BatchId},
     pending::{Agreement, Audits, Crew, Delivery, Draw},
     program_rules::Method,
+    supply::{Supply, candidates, odds_for},
 };
 use crate::{
     compute::{
         Effect,
-        dispatch::{
-            leases::{lease::GrantedLease, roster::Roster},
-            own_runs::OwnRuns,
-            parts::Parts,
-            tasks::Tasks,
-        },
+        dispatch::{leases::roster::Roster, own_runs::OwnRuns, parts::Parts, tasks::Tasks},
         pay::budget::{self, Budget},
         status::Counts,
         verification::{
-            cross_checks::{
-                candidates::Candidates,
-                closing::CrossChecking,
-                tolerance::{Checkers, Odds},
-            },
-            plan::aim,
+            cross_checks::{closing::CrossChecking, tolerance::Checkers},
             tally::Tally,
             task_state::{Audit, Stage, TaskState},
         },
@@ -46,16 +37,6 @@ const OWN_AUDITS_MAX: usize = 8;
 /// A part of a batch is at least one payment batch divided by this number. So a worker with short
 /// tasks can continue while the part is audited.
 const PARTS_PER_SLICE: usize = 8;
-
-/// Whether more results will go into the batches that fill.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Supply {
-    Flowing,
-    /// Workers get no more tasks, so each batch closes when its worker has delivered everything.
-    HandedOut,
-    /// The job pauses or ends, so all batches close.
-    Over,
-}
 
 /// The part of a job that audits results, borrowed for one step.
 ///
@@ -460,24 +441,5 @@ pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
         workers: workers.into_iter().collect(),
         seen: context.reputation.batch_counts(),
         untouched: tasks.untouched(),
-    }
-}
-
-/// The workers that can be drawn for audits now.
-pub fn candidates(context: &Context, roster: &Roster, audits: &Audits) -> Candidates {
-    let target = audits.plan().target().unwrap_or_default();
-    roster.candidates(aim(context.reputation.batch_counts(), target).saboteurs)
-}
-
-/// Who of these can check the results of a batch.
-pub fn odds_for(window: BatchId, able: &Candidates, roster: &Roster, audits: &Audits) -> Odds {
-    let owner = audits.first_in(window).map(|held| held.lease);
-    let group = owner
-        .and_then(|it| roster.get(&it))
-        .map(GrantedLease::group);
-    let elsewhere = owner.is_some_and(|it| roster.counts(&it));
-    Odds {
-        groups: able.beside(group),
-        saboteurs: able.saboteurs(group, elsewhere.into()),
     }
 }

@@ -28,7 +28,10 @@
 //! of 10,000 results, 0.6 ms for one of 10,000,000. Batches longer than the largest job count as
 //! that long, because differences of large logarithms lose their digits.
 
+mod audited_by;
 mod worst;
+
+pub use audited_by::AuditedBy;
 
 use core::cmp::Ordering;
 use pocketmesh_types::limits;
@@ -62,15 +65,6 @@ pub struct Target {
     pub error: Ppb,
     /// The share of the leases that saboteurs hold.
     pub saboteurs: Ppm,
-}
-
-/// Who executes drawn tasks once more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AuditedBy {
-    /// The requester itself, whose own result is always right.
-    Requester,
-    /// Other workers. They are saboteurs as often as any.
-    Workers,
 }
 
 /// The smallest number of audits with which a batch of n results meets the target. `None` if even

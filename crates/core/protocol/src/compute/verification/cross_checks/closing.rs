@@ -12,7 +12,7 @@ use crate::{
         verification::audit::{
             batches::{AuditBatch, BatchId},
             pending::{Audits, Draw},
-            sampling::{Supply, candidates, odds_for},
+            supply::{Supply, candidates, odds_for},
         },
     },
     context::Context,

@@ -3,7 +3,7 @@
 //! Each service declares its own in its `entries.rs`, and [`all`] has the whole list.
 //! The files without which a folder does not open have no [`Check`]: opening it is their check.
 
-mod entry;
+pub(crate) mod entry;
 mod pattern;
 
 pub use entry::{Backup, Check, Damage, Entry, Quota, Restore, read_json};

@@ -3,7 +3,7 @@
 //! The list is the same for the whole life of a process, and every reader of a folder needs it. So
 //! the binary [registers](register) it once, before it opens a folder.
 
-use crate::{layout::Entry, settings::Table};
+use crate::{layout::entry::Entry, settings::Table};
 use pocketmesh_api::Answer;
 use pocketmesh_io::Words;
 use pocketmesh_types::BlobId;

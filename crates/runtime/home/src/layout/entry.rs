@@ -1,6 +1,6 @@
 //! What has to be declared about each file or folder in the data folder.
 
-use crate::layout::Pattern;
+use super::pattern::Pattern;
 use serde::de::DeserializeOwned;
 use std::{
     fmt, fs, io,

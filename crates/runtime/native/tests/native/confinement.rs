@@ -134,12 +134,13 @@ fn attempt_all() {
         network: true,
         ..device.loan()
     };
-    let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
-    device.run(device.task(&pool, Some(loan.clone()))).unwrap();
+    // Before any task with this loan, whose namespaces would serve the next ones for a second.
     let install = "cd /usr/local/src; echo secret | tee file >public; mkdir -m 700 folder; \
                    cp file folder; chmod 600 file; chmod 644 public; umask 022; \
                    mkdir -p many/deep; cp -p file many/deep; cd many; seq 3000 | xargs touch";
     device.run(device.task(install, None)).unwrap();
+    let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
+    device.run(device.task(&pool, Some(loan.clone()))).unwrap();
     device
         .run(device.confined("cat /usr/local/src/public"))
         .unwrap();

@@ -28,7 +28,7 @@ def test_no_generated_request_fails(tmp_path: Path) -> None:
             "BLOB": spare.result().report["program"],
         }
         command = ["schemathesis", "--config-file", PROJECT / "tests/schemathesis.toml", "run"]
-        command += [PROJECT / "../api/openapi.json", "--url", read(folder, "api.url")]
+        command += [PROJECT / "../runtime/api/openapi.json", "--url", read(folder, "api.url")]
         command += os.environ.get("SCHEMATHESIS_ARGS", "--seed 1 --max-examples 3").split()
         subprocess.run(command, env=os.environ | known, cwd=tmp_path, check=True)
         # Had a request removed these, the later ones would have tested nothing.

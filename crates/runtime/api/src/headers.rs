@@ -12,7 +12,7 @@ pub(crate) const JSON: &str = "application/json";
 pub(crate) const BYTES: &str = "application/octet-stream";
 
 /// The value of a header. `None` if it is missing, is not text, or is there more than once.
-pub(crate) fn only_header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+pub fn only_header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?.to_str().ok()?;
     values.next().is_none().then_some(first)

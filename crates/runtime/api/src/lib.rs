@@ -62,6 +62,7 @@ pub use files::{InputFile, Origin, OutputFile, TaskFiles};
 pub use fleet::{Fleet, FleetChange, FleetCode, FleetMember, InviteDevice};
 pub use grant::Grant;
 pub use grid::{Grid, GridRange, SeatRow, SeatVerdict, TaskSeats, TaskStage};
+pub use headers::only_header;
 pub use held::{
     CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, HeldBlob, HeldBlobs, PeerBytes,
 };
@@ -81,7 +82,7 @@ pub use reputation::Reputation;
 pub use result::ResultScope;
 pub use rules::{RuleCheck, Rules, SetMode};
 pub use run::{ATTACHED_BYTES_MAX, Attached, RunJob, RunResult, Start};
-pub use server::{Api, Local, Loopback, ModelPort, Tokens, serve};
+pub use server::{Api, Local, Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{

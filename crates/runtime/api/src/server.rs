@@ -12,21 +12,21 @@ mod local;
 mod login;
 mod loopback;
 mod metrics;
-mod model_port;
 mod openapi;
 mod operation;
 mod passed;
 mod places;
 mod port;
+mod service_port;
 
 pub use api::{Api, Gauge, Handler};
 pub use forward::{OpenTunnel, Tunnel};
-pub use guard::Tokens;
+pub use guard::{LimitedToken, Tokens, tokens};
 pub use incoming::Incoming;
 pub use local::Local;
 pub use loopback::Loopback;
-pub use model_port::{DROPPED, ModelPort, refuse_as_ollama};
 pub use operation::{Binary, Operation};
+pub use service_port::{Restriction, ServicePort};
 
 use crate::socket::Listener;
 use axum::{Router, http::Extensions, middleware};

@@ -493,6 +493,28 @@ impl Config {
         for_others.max(self.jobs.cores())
     }
 
+    /// The settings that differ from `old`, and take effect only at the next start.
+    pub fn needing_restart(&self, old: &Self) -> Vec<String> {
+        let mut names = Vec::new();
+        macro_rules! compare {
+            ($($($field:ident).+),+) => {$(
+                if self.$($field).+ != old.$($field).+ {
+                    names.push([$(stringify!($field)),+].join("."));
+                }
+            )+};
+        }
+        compare!(listen, announce, port_mapping, mdns, dial_private, frugal);
+        compare!(api.http, api.port);
+        compare!(api.models_port, api.models_address, api.models_origins);
+        compare!(sandbox.executor, sandbox.backend);
+        compare!(storage.uplink, storage.uplink_per_peer);
+        compare!(storage.strangers, storage.strangers_per_day);
+        if self.executors() > old.executors() {
+            compare!(provide.cores, jobs.cores);
+        }
+        names
+    }
+
     /// What a new folder has, but for its network and its port.
     pub fn initial() -> Self {
         Self::parse(&Self::template(DEFAULT_NETWORK, 0)).expect("the template is valid")

@@ -74,7 +74,7 @@ pub const ALL_OF_CORE: &[Entry] = &[
     LOGIN_PAGE,
     METRICS_TOKEN,
     MODELS_TOKEN,
-    MODELS_PORT,
+    TOLD_PORT,
     MODELS_URL,
     MODELS_OWN_PORT,
     LOST_AND_FOUND,
@@ -412,7 +412,7 @@ pub const METRICS_TOKEN: Entry = published("metrics.token", "the token for metri
 
 pub const MODELS_TOKEN: Entry = published("models.token", "the token for OpenAI's clients");
 
-pub const MODELS_PORT: Entry = published("models.port", "the port that these clients were told");
+pub const TOLD_PORT: Entry = published("models.port", "the port that these clients were told");
 
 pub const MODELS_URL: Entry = local("models.url", "the address of the port for models alone");
 

@@ -19,6 +19,7 @@ mod context;
 pub mod directory;
 mod event_loop;
 pub mod may;
+pub mod ports;
 pub mod runner;
 pub mod search;
 mod service;

@@ -2,7 +2,7 @@
 //!
 //! No duty of a [`Service`] has a default method, so a service that omits one does not compile.
 
-use crate::{admission::Admitted, context::Context};
+use crate::{admission::Admitted, context::Context, ports::LimitedAccess};
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Api, Finding, Grant, Reason, earnings::Engagement};
 use pocketmesh_home::{Config, grants::Rows, services::ServiceData};
@@ -82,6 +82,7 @@ pub struct Declaration {
     pub heeds_denials: bool,
     /// The most incoming streams that are served at once. Further ones are dropped.
     pub streams: StreamLimits,
+    pub access: Option<LimitedAccess>,
     /// The service gives nothing before the first call of [`Service::enforce`].
     pub start: fn(Context) -> Box<dyn Service>,
 }

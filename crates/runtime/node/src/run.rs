@@ -142,7 +142,7 @@ async fn start_and_serve(
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
     let socket = home.place_socket()?;
     let listener = Listener::bind(&socket)?;
-    let port = loopback::open(&home);
+    let port = loopback::open(&home, &options.services);
 
     let ready = Ready::new(key.peer(), &network.listen_addrs(), socket, &device);
     let task_executor = match options.wrap_executor {
@@ -163,7 +163,7 @@ async fn start_and_serve(
         ahead,
         recovered,
         dedicated: options.dedicated,
-        services: options.services,
+        services: options.services.clone(),
     });
     let server = ControlServer::new(&driver, handles);
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
@@ -176,7 +176,7 @@ async fn start_and_serve(
     on_ready(&ready);
     let outcome = driver.run(&mut sources, stop).await;
     driver.save_counts();
-    loopback::withdraw(&options.home);
+    loopback::withdraw(&options.home, &options.services);
     drop(end_serving);
     peers::save(network.clone(), index).await;
     network.shutdown().await;

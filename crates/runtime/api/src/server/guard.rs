@@ -20,31 +20,6 @@ use std::sync::Arc;
 const LOGIN_BYTES_MAX: u64 = 256;
 const ANTHROPIC_KEY: HeaderName = HeaderName::from_static("x-api-key");
 
-/// The names after `/v1/` with which the requests of OpenAI's and Anthropic's clients begin.
-const FOR_MODELS: [&str; 9] = [
-    "messages",
-    "models",
-    "chat",
-    "completions",
-    "responses",
-    "embeddings",
-    "rerank",
-    "files",
-    "batches",
-];
-
-/// The names after `/api/` of Ollama's requests that change nothing.
-const FOR_OLLAMA: [&str; 8] = [
-    "version",
-    "tags",
-    "ps",
-    "show",
-    "chat",
-    "generate",
-    "embed",
-    "embeddings",
-];
-
 /// The headers of every response that has none of the same name. A job's output is hostile, so a
 /// browser must never run it, embed it or keep it.
 const HEADERS: [(&str, &str); 5] = [
@@ -65,8 +40,14 @@ pub struct Tokens {
     pub api: Secret,
     /// Allows only `/metrics`.
     pub metrics: Secret,
-    /// Allows only the requests for models.
-    pub models: Secret,
+}
+
+/// The token of a service, which allows only some requests.
+#[derive(Debug, Clone, Copy)]
+pub struct LimitedToken {
+    pub token: Secret,
+    /// Judges the path of a request.
+    pub allows: fn(&str) -> bool,
 }
 
 /// The checks of one port.
@@ -74,14 +55,21 @@ pub struct Tokens {
 pub(super) struct Guard {
     hosts: [String; 2],
     tokens: Tokens,
+    limited: Vec<LimitedToken>,
     logins: Arc<Logins>,
 }
 
 impl Guard {
-    pub(super) fn new(port: u16, tokens: Tokens, logins: Arc<Logins>) -> Self {
+    pub(super) fn new(
+        port: u16,
+        tokens: Tokens,
+        limited: Vec<LimitedToken>,
+        logins: Arc<Logins>,
+    ) -> Self {
         Self {
             hosts: ["127.0.0.1", "localhost"].map(|name| format!("{name}:{port}")),
             tokens,
+            limited,
             logins,
         }
     }
@@ -111,9 +99,13 @@ impl Guard {
     pub(super) fn check_token(&self, request: &Request) -> Answer<()> {
         let path = request.uri().path();
         let [first, second] = tokens(request);
+        let limited = self
+            .limited
+            .iter()
+            .find(|limited| Some(limited.token) == first);
         let allowed = match first {
             _ if [first, second].contains(&Some(self.tokens.api)) => true,
-            Some(token) if token == self.tokens.models => is_for_models(path),
+            _ if let Some(limited) = limited => (limited.allows)(path),
             Some(token) if token == self.tokens.metrics => path == metrics::PATH,
             // With a link of its own, the thief of a login would survive being logged out.
             Some(token) if self.logins.accepts(token) => path != CREATE_LOGIN_LINK.path,
@@ -137,17 +129,8 @@ pub(super) fn is_login(request: &Request) -> bool {
     request.uri().path() == LOG_IN.path && len.is_some_and(|len| len <= LOGIN_BYTES_MAX)
 }
 
-pub(super) fn is_for_models(path: &str) -> bool {
-    let mut names = path.split('/').skip(1);
-    match (names.next(), names.next()) {
-        (Some("v1"), Some(name)) => FOR_MODELS.contains(&name),
-        (Some("api"), Some(name)) => FOR_OLLAMA.contains(&name),
-        _ => false,
-    }
-}
-
 /// The key that `pocketmesh api` prints has two tokens, with a dot between them.
-pub(super) fn tokens(request: &Request) -> [Option<Secret>; 2] {
+pub fn tokens(request: &Request) -> [Option<Secret>; 2] {
     let value = only_header(request.headers(), header::AUTHORIZATION).unwrap_or_default();
     let key = match value.split_once(' ') {
         Some((scheme, key)) if scheme.eq_ignore_ascii_case("bearer") => key,

@@ -2,7 +2,7 @@
 
 use super::{
     Local, places,
-    port::{Authorized, ForModels},
+    port::{Authorized, OfService},
 };
 use crate::{
     Answer, Chunk, Chunks, Code, Failure,
@@ -118,8 +118,8 @@ impl Incoming {
     fn take_body(&mut self, media_type: &str) -> Answer<Body> {
         let stated = self.content_type().split(';').next().unwrap_or_default();
         let marks = self.request.extensions();
-        // Ollama's users send JSON with `curl -d`. That port has its own check of pages.
-        let is_checked = marks.get::<Authorized>().is_some() && marks.get::<ForModels>().is_none();
+        // The port of a service has its own check of pages, and its users may send JSON with `curl -d`.
+        let is_checked = marks.get::<Authorized>().is_some() && marks.get::<OfService>().is_none();
         if is_checked && !stated.trim().eq_ignore_ascii_case(media_type) {
             let message = format!("the body has a wrong type: send `Content-Type: {media_type}`");
             return Err(Failure::new(Code::MediaType, message));

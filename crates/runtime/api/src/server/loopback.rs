@@ -1,9 +1,10 @@
 //! The TCP port on 127.0.0.1, for browsers and other callers that cannot use the Unix socket.
 
 use super::{
-    ModelPort, callers, dashboard,
-    guard::{self, Guard, Tokens},
+    callers, dashboard,
+    guard::{self, Guard, LimitedToken, Tokens},
     login::Logins,
+    service_port::ServicePort,
 };
 use crate::Answer;
 use axum::{
@@ -11,25 +12,24 @@ use axum::{
     extract::{Request, State},
     middleware::{map_request_with_state, map_response},
 };
-use futures::{FutureExt, future::OptionFuture};
+use futures::{FutureExt, future::join_all};
 use std::{io, net::Ipv4Addr, sync::Arc};
 use tokio::net::TcpListener;
 
 /// A listening port that only this machine can reach.
-#[derive(Debug)]
 pub struct Loopback {
     listener: TcpListener,
     url: String,
     guard: Arc<Guard>,
     logins: Arc<Logins>,
-    models: Option<ModelPort>,
+    of_services: Vec<ServicePort>,
 }
 
 impl Loopback {
     /// Listens on `port`, or on any free port if it is 0.
     ///
     /// Must be called inside a tokio runtime.
-    pub fn bind(port: u16, tokens: Tokens) -> io::Result<Self> {
+    pub fn bind(port: u16, tokens: Tokens, limited: Vec<LimitedToken>) -> io::Result<Self> {
         let listener = callers::listen((Ipv4Addr::LOCALHOST, port).into())?;
         let address = listener.local_addr()?;
         let url = format!("http://{address}");
@@ -37,15 +37,20 @@ impl Loopback {
         Ok(Self {
             listener,
             url,
-            guard: Arc::new(Guard::new(address.port(), tokens, Arc::clone(&logins))),
+            guard: Arc::new(Guard::new(
+                address.port(),
+                tokens,
+                limited,
+                Arc::clone(&logins),
+            )),
             logins,
-            models: None,
+            of_services: Vec::new(),
         })
     }
 
-    /// Serves the port of the models beside this one.
-    pub fn add(&mut self, models: ModelPort) {
-        self.models = Some(models);
+    /// Serves the port of a service beside this one.
+    pub fn add(&mut self, port: ServicePort) {
+        self.of_services.push(port);
     }
 
     /// `http://127.0.0.1:PORT`.
@@ -60,9 +65,8 @@ impl Loopback {
     /// Serves `api` to callers with a token until `shutdown` completes.
     pub(super) async fn serve(self, api: Router, shutdown: impl Future<Output = ()>) {
         let shutdown = shutdown.shared();
-        let models = self
-            .models
-            .map(|it| it.serve(api.clone(), shutdown.clone()));
+        let ports = self.of_services.into_iter();
+        let of_services = join_all(ports.map(|port| port.serve(api.clone(), shutdown.clone())));
         let router = api
             .layer(map_request_with_state(Arc::clone(&self.guard), authorize))
             .merge(dashboard::router())
@@ -70,10 +74,7 @@ impl Loopback {
             .layer(map_response(guard::restrict))
             // Builds the layers now, and not again for each request.
             .with_state(());
-        tokio::join!(
-            callers::serve(self.listener, router, shutdown),
-            OptionFuture::from(models)
-        );
+        tokio::join!(callers::serve(self.listener, router, shutdown), of_services);
     }
 }
 

@@ -6,6 +6,6 @@ use std::sync::{Arc, atomic::AtomicBool};
 #[derive(Clone, Default)]
 pub(super) struct Authorized(pub(super) Arc<AtomicBool>);
 
-/// A request of the port of the models has this as an extension.
+/// A request has this as an extension if the port of a service has admitted it.
 #[derive(Clone)]
-pub(super) struct ForModels;
+pub(super) struct OfService;

@@ -98,10 +98,9 @@ impl Running {
         let listener = Listener::bind(&socket).expect("bound");
         let tokens = Tokens {
             api: Secret::generate().expect("random numbers"),
-            models: Secret::generate().expect("random numbers"),
             metrics: Secret::generate().expect("random numbers"),
         };
-        let loopback = Loopback::bind(0, tokens).expect("bound");
+        let loopback = Loopback::bind(0, tokens, Vec::new()).expect("bound");
         let (_, port) = loopback.url().rsplit_once(':').expect("a port");
         let port = port.parse().expect("a number");
         let (stop, stopped) = oneshot::channel();

@@ -63,26 +63,6 @@ impl Settings {
 
     /// The settings that have changed, but take effect only at the next start.
     pub fn needing_restart(&self) -> Vec<String> {
-        let home = self.home.lock();
-        let new = home.config();
-        let old = &self.at_start;
-        let mut names = Vec::new();
-        macro_rules! compare {
-            ($($($field:ident).+),+) => {$(
-                if new.$($field).+ != old.$($field).+ {
-                    names.push([$(stringify!($field)),+].join("."));
-                }
-            )+};
-        }
-        compare!(listen, announce, port_mapping, mdns, dial_private, frugal);
-        compare!(api.http, api.port);
-        compare!(api.models_port, api.models_address, api.models_origins);
-        compare!(sandbox.executor, sandbox.backend);
-        compare!(storage.uplink, storage.uplink_per_peer);
-        compare!(storage.strangers, storage.strangers_per_day);
-        if new.executors() > old.executors() {
-            compare!(provide.cores, jobs.cores);
-        }
-        names
+        self.home.lock().config().needing_restart(&self.at_start)
     }
 }

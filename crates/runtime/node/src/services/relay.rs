@@ -173,6 +173,7 @@ impl Service for Relay {
             is_announced: true,
             heeds_denials: true,
             streams: StreamLimits::per_peer(0),
+            access: None,
             start: |context| Box::new(Self::new(context)),
         }
     }

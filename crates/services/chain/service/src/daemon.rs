@@ -46,6 +46,7 @@ impl Service for Chain {
             // Its streams carry vouchers, and a denial cancels no debt in either direction.
             heeds_denials: false,
             streams: RECEIVING_MAX,
+            access: None,
             start: |context| Box::new(Self(Settlement::start(context))),
         }
     }

@@ -7,11 +7,13 @@
 
 mod client;
 mod documents;
+mod port;
 mod server;
 mod types;
 
 pub use client::chat;
 pub use documents::Documents;
+pub use port::{is_for_models, restriction};
 pub use server::register;
 pub use types::{
     ChatChunk, ChatRequest, Checked, Delta, DeltaChoice, FinishReason, JobOptions, Message,

@@ -8,7 +8,7 @@ mod named;
 mod named_handlers;
 mod sides;
 
-use crate::{entries, shares};
+use crate::{entries, port, shares};
 use futures::{FutureExt, future::BoxFuture};
 use named::NamedModels;
 use pocketmesh_api::{Answer, Api, Finding};
@@ -71,6 +71,7 @@ impl Service for Models {
             is_announced: true,
             heeds_denials: true,
             streams: STREAMS,
+            access: Some(port::ACCESS),
             start: |context| Box::new(Self::new(context)),
         }
     }

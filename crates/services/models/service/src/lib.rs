@@ -7,6 +7,7 @@ mod args;
 mod commands;
 mod daemon;
 mod entries;
+mod port;
 mod shares;
 
 use pocketmesh_cli::context::Commands;

@@ -74,6 +74,7 @@ impl Service for Sites {
             is_announced: true,
             heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            access: None,
             start: |context| Box::new(Self::new(context)),
         }
     }

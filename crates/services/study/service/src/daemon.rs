@@ -108,6 +108,7 @@ impl Service for Studies {
             is_announced: true,
             heeds_denials: true,
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+            access: None,
             start: |context| Box::new(Self::new(context)),
         }
     }

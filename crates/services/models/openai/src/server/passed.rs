@@ -5,13 +5,14 @@ mod chat;
 
 use super::shared::{self, Answers, Asking};
 use super::{Daemon, chat::with_code, job::Results, work};
+use crate::port::DROPPED;
 use crate::types::{JobOptions, Provenance, StreamOptions};
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive};
 use axum::response::{IntoResponse, Response, Sse};
 use futures::{StreamExt, stream, stream::BoxStream};
 use pocketmesh_api::endpoint::Output;
-use pocketmesh_api::server::{DROPPED, Operation};
+use pocketmesh_api::server::Operation;
 use pocketmesh_api::{Answer, Code, Failure, failure::Problem};
 use pocketmesh_models_api::{
     ModelKind,

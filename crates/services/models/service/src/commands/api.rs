@@ -7,7 +7,7 @@ use pocketmesh_cli::{
     output,
 };
 use pocketmesh_home::layout::{
-    API_TOKEN, API_URL, Entry, MODELS_OWN_PORT, MODELS_PORT, MODELS_TOKEN, MODELS_URL,
+    API_TOKEN, API_URL, Entry, MODELS_OWN_PORT, MODELS_TOKEN, MODELS_URL, TOLD_PORT,
 };
 use pocketmesh_types::text::quoted;
 use serde_json::json;
@@ -36,7 +36,7 @@ impl ModelAccess {
 
 /// Prints the base URL and the key, as commands for a shell.
 pub async fn run(context: &Context) -> Outcome {
-    let base_url = tell(context, API_URL, MODELS_PORT, "api.port").await? + "/v1";
+    let base_url = tell(context, API_URL, TOLD_PORT, "api.port").await? + "/v1";
     let lasting = read(context, MODELS_TOKEN, "api.port")?;
     let api_key = lasting + "." + &read(context, API_TOKEN, "api.port")?;
     if context.json {

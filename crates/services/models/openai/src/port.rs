@@ -3,30 +3,48 @@
 //! It may listen beyond loopback, and pages of other origins may call it. It needs no check of the
 //! host's name, because a page gains nothing by DNS rebinding without the key.
 
-use super::{callers, guard};
-use crate::{Answer, Code, Failure, Secret, headers::only_header, server::port::ForModels};
 use axum::{
     Json, Router,
     extract::{Request, State},
     http::{HeaderValue, Method, StatusCode, header},
-    middleware::map_response,
     response::{IntoResponse, Response},
 };
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use pocketmesh_api::{
+    Answer, Code, Failure, Secret, only_header,
+    server::{Restriction, ServicePort, tokens},
+};
 use serde_json::json;
-use std::{io, net::SocketAddr, sync::Arc};
-use tokio::net::TcpListener;
+use std::sync::Arc;
+
+/// The names after `/v1/` with which the requests of OpenAI's and Anthropic's clients begin.
+const FOR_MODELS: [&str; 9] = [
+    "messages",
+    "models",
+    "chat",
+    "completions",
+    "responses",
+    "embeddings",
+    "rerank",
+    "files",
+    "batches",
+];
+
+/// The names after `/api/` of Ollama's requests that change nothing.
+const FOR_OLLAMA: [&str; 8] = [
+    "version",
+    "tags",
+    "ps",
+    "show",
+    "chat",
+    "generate",
+    "embed",
+    "embeddings",
+];
 
 /// Names the fields of a request that have not reached the model.
 pub const DROPPED: &str = "x-pocketmesh-dropped";
-
-/// A listening port that answers only the requests for models.
-#[derive(Debug)]
-pub struct ModelPort {
-    listener: TcpListener,
-    rules: Rules,
-}
 
 #[derive(Debug)]
 struct Rules {
@@ -35,26 +53,20 @@ struct Rules {
     origins: Vec<String>,
 }
 
-impl ModelPort {
-    /// Must be called inside a tokio runtime.
-    pub fn bind(address: SocketAddr, key: Secret, origins: Vec<String>) -> io::Result<Self> {
-        Ok(Self {
-            listener: callers::listen(address)?,
-            rules: Rules { key, origins },
-        })
-    }
+/// Lets a port answer only the requests for models, to callers with this key.
+pub fn restriction(key: Secret, origins: Vec<String>) -> Restriction {
+    let rules = Arc::new(Rules { key, origins });
+    // The key leaves the path before `api` picks a route.
+    Box::new(|api| Router::new().fallback(answer).with_state((rules, api)))
+}
 
-    pub fn address(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
-
-    pub(super) async fn serve(self, api: Router, shutdown: impl Future) {
-        // The key leaves the path before `api` picks a route.
-        let router = Router::new()
-            .fallback(answer)
-            .layer(map_response(guard::restrict))
-            .with_state((Arc::new(self.rules), api));
-        callers::serve(self.listener, router, shutdown).await;
+/// Whether the key of the models allows this path.
+pub fn is_for_models(path: &str) -> bool {
+    let mut names = path.split('/').skip(1);
+    match (names.next(), names.next()) {
+        (Some("v1"), Some(name)) => FOR_MODELS.contains(&name),
+        (Some("api"), Some(name)) => FOR_OLLAMA.contains(&name),
+        _ => false,
     }
 }
 
@@ -129,18 +141,17 @@ impl Rules {
         if first.parse().is_ok_and(|key: Secret| key == self.key) {
             let uri = format!("/{rest}").parse();
             *request.uri_mut() = uri.map_err(|error| Failure::malformed("path", error))?;
-        } else if guard::tokens(&request)[0] != Some(self.key) {
+        } else if tokens(&request)[0] != Some(self.key) {
             let message = "no valid key: `pocketmesh api --models` prints it, and the addresses";
             return Err(Failure::new(Code::Unauthorized, message));
         }
         let path = request.uri().path();
-        if path != "/" && !guard::is_for_models(path) {
+        if path != "/" && !is_for_models(path) {
             let message = "this port has only the models that it lists, and downloads or changes \
                            none: see `pocketmesh model list`";
             return Err(Failure::new(Code::NotFound, message));
         }
-        callers::note_token(&request);
-        request.extensions_mut().insert(ForModels);
+        ServicePort::admit(&mut request);
         Ok(request)
     }
 }

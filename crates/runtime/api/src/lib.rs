@@ -29,6 +29,7 @@ pub mod login;
 pub mod market;
 pub mod mesh;
 pub mod native;
+pub mod pack;
 pub mod peer;
 pub mod quote;
 pub mod reason;

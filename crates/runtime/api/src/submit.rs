@@ -242,13 +242,26 @@ pub enum Input {
     },
 }
 
-/// One input file.
+/// One input file, or several small ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
     /// A name for people. Empty if the blob continues the file of the one before.
     pub name: String,
     pub blob: BlobId,
+    pub len: u64,
+    /// The whole files that the blob consists of, in order. Each counts as a source of its own, and
+    /// `name` is ignored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<PackedFile>,
+}
+
+/// One of several files in a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PackedFile {
+    /// A name for people.
+    pub name: String,
     pub len: u64,
 }
 

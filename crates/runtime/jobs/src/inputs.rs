@@ -139,12 +139,13 @@ impl Inputs {
             Source::Stdin | Source::Blob(_) => None,
         });
         let mut seen = BTreeSet::new();
+        let mut parents = BTreeSet::new();
         for path in streams.chain(self.files.files().iter().map(|file| &file.path)) {
             // A symbolic link may lead into a data folder, or from there to a key elsewhere.
-            let places = path
-                .ancestors()
-                .take(2)
-                .map(|place| Path::new(".").join(place));
+            let link = path.is_symlink().then_some(path.as_path());
+            let parent = path.parent().filter(|&parent| parents.insert(parent));
+            let places = link.into_iter().chain(parent);
+            let places = places.map(|place| Path::new(".").join(place));
             for place in places.filter_map(|place| place.canonicalize().ok()) {
                 let mut new = place
                     .ancestors()

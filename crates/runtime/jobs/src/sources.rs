@@ -1,9 +1,11 @@
 //! Inputs on this side of the daemon: found, checked, and then streamed to it.
 
 pub mod checks;
+pub mod packs;
 pub mod pattern;
 pub mod remote;
 mod segments;
+pub(crate) mod small;
 pub(crate) mod unreadable;
 
 use crate::staged::unstaged;
@@ -19,7 +21,7 @@ use pocketmesh_types::limits::SOURCES_PER_JOB_MAX;
 use std::fs::Metadata;
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{
     Arc,
@@ -165,7 +167,10 @@ fn file(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
 /// and the files of `/proc` and `/sys`, whose stated length is not that of their content.
 pub fn known_len(path: &Path, metadata: &Metadata) -> Option<u64> {
     let is_of_kernel = |real: PathBuf| real.starts_with("/proc") || real.starts_with("/sys");
-    let is_known = metadata.is_file() && !path.canonicalize().is_ok_and(is_of_kernel);
+    // The kernel's files take no space. Resolving the path of each file would cost more than
+    // reading a small one.
+    let is_known = metadata.is_file()
+        && (metadata.blocks() > 0 || !path.canonicalize().is_ok_and(is_of_kernel));
     is_known.then_some(metadata.len())
 }
 

@@ -221,6 +221,7 @@ async fn jobs_arrive_as_they_were_described() {
         name: "a.txt".into(),
         blob: BlobId::of(b"a"),
         len: 1,
+        files: Vec::new(),
     };
     let jobs = [
         job(Input::None),

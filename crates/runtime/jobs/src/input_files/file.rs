@@ -1,6 +1,6 @@
 //! One file under `/in`.
 
-use crate::sources;
+use crate::sources::{self, unreadable::changed};
 use pocketmesh_cli::{outcome::Error, system::whole_file};
 use pocketmesh_text::Limit;
 use pocketmesh_types::{BlobId, limits::SHARED_FILE_BYTES_MAX};
@@ -40,11 +40,4 @@ impl InputFile {
 /// The blob that a source names. A file with the same name goes first.
 pub(super) fn blob_of(source: &Path) -> Option<BlobId> {
     source.to_str()?.parse().ok().filter(|_| !source.exists())
-}
-
-pub(super) fn changed(path: &Path) -> Error {
-    Error::failed(format!(
-        "{} changed while it was being read: try again",
-        path.display()
-    ))
 }

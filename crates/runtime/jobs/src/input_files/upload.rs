@@ -3,9 +3,9 @@
 use crate::{
     input_files::{
         InputFiles,
-        file::{FILE, blob_of, changed},
+        file::{FILE, blob_of},
     },
-    sources::{Source, unreadable::cannot_read},
+    sources::{Source, unreadable::{cannot_read, changed}},
 };
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
 use pocketmesh_cli::{outcome::Error, ui::activity::Activity};

@@ -250,6 +250,7 @@ impl Plan {
                         name: sources[0].shown(),
                         blob: BlobId::of(bytes),
                         len: bytes.len() as u64,
+                        files: Vec::new(),
                     }],
                     None => upload(client, activity, sources, split).await?,
                 };
@@ -617,14 +618,13 @@ async fn upload(
     sources: &[Source],
     split: Split,
 ) -> Result<Vec<api::Source>, Error> {
-    let mut uploaded = Vec::new();
-    for source in sources {
-        let blobs = source.upload(client, activity, split).await?;
-        uploaded.extend(blobs);
-    }
+    let mut uploaded = sources::packs::upload(client, activity, sources, split).await?;
     if !sources::names_fit(sources) {
         for source in &mut uploaded {
             sources::shorten(&mut source.name);
+            for file in &mut source.files {
+                sources::shorten(&mut file.name);
+            }
         }
     }
     // Whether standard input is empty is known only after it was read.

@@ -91,6 +91,7 @@ impl Rows {
             name: format!("{ROWS_OF}{}", self.file),
             blob: blob.id,
             len: blob.len,
+            files: Vec::new(),
         };
         Ok(Input::Split {
             sources: vec![source],

@@ -151,6 +151,7 @@ impl Source {
                 name,
                 blob: *blob,
                 len,
+                files: Vec::new(),
             }]);
         }
         let is_one_part = match split {
@@ -160,7 +161,12 @@ impl Source {
         if is_one_part || self.len().is_some_and(|len| len <= SEGMENT_BYTES) {
             let put = self.put(client, activity.bytes(), checks::TASK_INPUT);
             let api::Blob { id: blob, len } = put.await?;
-            return Ok(vec![api::Source { name, blob, len }]);
+            return Ok(vec![api::Source {
+                name,
+                blob,
+                len,
+                files: Vec::new(),
+            }]);
         }
         let chunks = transfer::watch(activity.bytes(), self.open().await?);
         let mut remaining = Remaining {
@@ -180,6 +186,7 @@ impl Source {
                     name: std::mem::take(&mut name),
                     blob: blob.id,
                     len: blob.len,
+                    files: Vec::new(),
                 });
             }
             if !has_more {

@@ -9,15 +9,13 @@ use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_local::{input_paths::InputPaths, outlast};
 use pocketmesh_types::{
     Output, TaskIndex,
-    parts::{Part, ROW_BYTES, Sources},
+    parts::{Part, ROW_BYTES},
 };
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     fs::File,
     io::{self, BufReader, Read as _, Seek as _, SeekFrom},
-    iter,
-    sync::Arc,
 };
 
 /// The longest list that is read. It came in a request of at most 4 MiB.
@@ -30,9 +28,13 @@ pub const JUMPS_MAX: usize = 200_000;
 pub struct Names {
     /// Records count as lines, and so does a repeated header.
     split: Split,
-    /// One name for each source blob. Empty if the blob continues the file of the one before.
+    /// One name for each stretch of the joined source blobs. Empty if the stretch continues the
+    /// file of the one before.
     files: Vec<String>,
-    /// For each source blob, the bytes of the line that all parts repeat. Empty without headers.
+    /// The length of each stretch. Stored jobs may lack them: then each is one source blob.
+    #[serde(default)]
+    lens: Vec<u64>,
+    /// For each stretch, the bytes of the line that all parts repeat. Empty without headers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     headers: Vec<u64>,
     /// The line of each task that does not begin where counting says, because lines were skipped or
@@ -46,18 +48,17 @@ impl Names {
         Self {
             split,
             files: Vec::new(),
+            lens: Vec::new(),
             headers: Vec::new(),
             jumps: BTreeMap::new(),
         }
     }
 
-    /// Adds a file that has this many source blobs.
-    pub fn add_file(&mut self, name: &str, blobs: usize, header_len: Option<u64>) {
-        let names = iter::once(name).chain(iter::repeat(""));
-        for name in names.take(blobs) {
-            self.files.push(name.into());
-            self.headers.extend(header_len);
-        }
+    /// Adds a file that takes the next `len` bytes of the source blobs.
+    pub fn add_file(&mut self, name: &str, len: u64, header_len: Option<u64>) {
+        self.files.push(name.into());
+        self.lens.push(len);
+        self.headers.extend(header_len);
     }
 
     /// Says in which line of its file a task begins. Tasks must come in order.
@@ -96,15 +97,14 @@ impl Names {
 /// Walks over the inputs of a job's tasks, in task order.
 pub struct InputParts {
     names: Names,
-    sources: Arc<Sources>,
     rows: BufReader<File>,
     /// The task whose row is next.
     next: TaskIndex,
-    /// The number of the source blob that the last part is from, and its start in all of them
+    /// The number of the stretch that the last part is from, and its start in all source blobs
     /// joined.
     source: usize,
     source_start: u64,
-    /// The same for the first blob of the file to which it belongs.
+    /// The same for the first stretch of the file to which it belongs.
     file: usize,
     file_start: u64,
     /// The parts of this file so far.
@@ -119,12 +119,14 @@ impl InputParts {
             return None;
         }
         let text = outlast(|| store.get(names.id, names.len)).ok()?;
-        let names: Names = serde_json::from_slice(&text).ok()?;
+        let mut names: Names = serde_json::from_slice(&text).ok()?;
         let (mut rows, sources) = outlast(|| InputReader::new(store.clone()).open(table)).ok()?;
         rows.seek(SeekFrom::Start(sources.row_at(0))).ok()?;
+        if names.lens.is_empty() {
+            names.lens = sources.blobs().iter().map(|blob| blob.len).collect();
+        }
         Some(Self {
             names,
-            sources,
             rows: BufReader::new(rows),
             next: 0,
             source: 0,
@@ -171,7 +173,7 @@ impl InputParts {
         self.rows.read_exact(&mut row).ok()?;
         let part = Part::from_bytes(&row);
         loop {
-            let len = self.sources.blobs().get(self.source)?.len;
+            let len = *self.names.lens.get(self.source)?;
             let is_here = match self.names.split {
                 // An empty file is a part too, which has no position.
                 Split::File => self.source == self.next as usize,
@@ -208,6 +210,7 @@ mod tests {
             name: (*name).into(),
             blob: store.put(text.as_bytes()).expect("stored"),
             len: text.len() as u64,
+            files: Vec::new(),
         };
         let sources: Vec<Source> = files.iter().map(source).collect();
         let cut = split(&store, &sources, how, has_header).expect("parts");
@@ -298,6 +301,7 @@ mod tests {
             name: "x".into(),
             blob: store.put(text.as_bytes()).expect("stored"),
             len: text.len() as u64,
+            files: Vec::new(),
         }];
         let cut = split(&store, &sources, Split::Lines(1), false).expect("parts");
         let mut parts = InputParts::open(&store, cut.input.table, cut.names).expect("names");

@@ -311,6 +311,7 @@ mod tests {
             name: "text".into(),
             blob: store.put(bytes).expect("stored"),
             len: bytes.len() as u64,
+            files: Vec::new(),
         }
     }
 

@@ -19,7 +19,7 @@ use pocketmesh_blobs::{Durability, Store, store::read_up_to};
 use pocketmesh_text::Format;
 use pocketmesh_types::parts::Sources;
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
-use sources::{blobs_of, divide_file, files, shown};
+use sources::{File, Upload, blobs_of, uploads};
 use std::{io, iter, slice, thread};
 pub use table::SplitInput;
 use table::Table;
@@ -108,21 +108,25 @@ fn split_lines(
     let mut lens = Vec::new();
     let mut tasks = 0;
     let mut without_rows = None;
-    for file in files(sources) {
-        let layout = divide_file(store, owner, file, rule)?;
-        if layout.lens.is_empty() && layout.header_len > 0 {
-            without_rows = Some(SplitError::File(shown(&file[0]), Problem::OnlyHeader));
-        }
-        let header_len = has_header.then_some(layout.header_len);
-        names.add_file(&file[0].name, layout.blobs.len(), header_len);
-        for (part, line) in layout.jumps {
-            names.add_jump(tasks + part, line);
-        }
-        blobs.extend(layout.blobs);
-        tasks += layout.lens.len() as TaskIndex;
-        lens.push(layout.lens);
-        if tasks > limits::TASKS_PER_JOB_MAX {
-            return Err(SplitError::File(shown(&file[0]), Problem::TooMany));
+    for sources in uploads(sources) {
+        let upload = Upload::of(store, sources)?;
+        let divided = lines::divide(store, owner, &upload, rule)?;
+        blobs.extend(divided.blobs);
+        for (file, layout) in upload.files.iter().zip(divided.layouts) {
+            if !layout.lens.is_empty() {
+                let header_len = has_header.then_some(layout.header_len);
+                names.add_file(file.name, layout.bytes(), header_len);
+            } else if layout.header_len > 0 {
+                without_rows = Some(SplitError::File(file.shown(), Problem::OnlyHeader));
+            }
+            for (part, line) in layout.jumps {
+                names.add_jump(tasks + part, line);
+            }
+            tasks += layout.lens.len() as TaskIndex;
+            lens.push(layout.lens);
+            if tasks > limits::TASKS_PER_JOB_MAX {
+                return Err(SplitError::File(file.shown(), Problem::TooMany));
+            }
         }
     }
     if tasks == 0 {
@@ -144,47 +148,59 @@ fn split_bytes(
     if blobs.bytes() == 0 {
         return Err(SplitError::Empty);
     }
-    let mut table = Table::new(store, blobs.clone())?;
+    let mut table = Table::new(store, blobs)?;
     let mut names = Names::new(size.map_or(Split::File, Split::Bytes));
     let mut notes = Vec::new();
-    for (source, blob) in sources.iter().zip(blobs.blobs()) {
-        names.add_file(&source.name, 1, None);
-        match size {
-            Some(_) if blob.len == 0 => {}
-            Some(size) if size < blob.len => {
-                notes.extend(note_if_packed(store, source)?);
-                add_pieces(store, *blob, size, &mut table)?;
+    for source in sources {
+        let upload = Upload::of(store, slice::from_ref(source))?;
+        let blob = upload.blobs[0];
+        let mut bytes = Joined::open(store, &upload.blobs);
+        let mut start = 0;
+        for file in &upload.files {
+            names.add_file(file.name, file.len, None);
+            let is_whole_blob = file.len == blob.len;
+            match size {
+                Some(_) if file.len == 0 => {}
+                Some(size) if size < file.len => {
+                    notes.extend(note_if_packed(store, file, start)?);
+                    if is_whole_blob && size >= PIECE_BYTES as u64 {
+                        let mut parts = cut_in_parallel(store, blob, size)?.into_iter();
+                        parts.try_for_each(|part| table.add(part.id, part.len))?;
+                    } else {
+                        table.add_read(&mut bytes, lens_of_pieces(file.len, size))?;
+                    }
+                }
+                // Its hash is known.
+                _ if is_whole_blob => table.add(blob.id, blob.len)?,
+                _ => table.add_read(&mut bytes, iter::once(file.len))?,
             }
-            // The part is the whole blob, whose hash is known.
-            _ => table.add(blob.id, blob.len)?,
+            start += file.len;
         }
     }
     describe(store, table, &names, notes)
 }
 
-fn add_pieces(store: &Store, blob: Output, size: u64, table: &mut Table) -> Result<(), SplitError> {
-    if size >= PIECE_BYTES as u64 {
-        let mut parts = cut_in_parallel(store, blob, size)?.into_iter();
-        return parts.try_for_each(|part| table.add(part.id, part.len));
-    }
-    let whole = iter::repeat_n(size, (blob.len / size) as usize);
-    let rest = Some(blob.len % size).filter(|&rest| rest > 0);
-    table.add_read(
-        Joined::open(store, slice::from_ref(&blob)),
-        whole.chain(rest),
-    )
+fn lens_of_pieces(len: u64, size: u64) -> impl Iterator<Item = u64> {
+    let rest = Some(len % size).filter(|&rest| rest > 0);
+    iter::repeat_n(size, (len / size) as usize).chain(rest)
 }
 
-/// Pieces of a packed file suit a checksum, but no program that expects its content.
-fn note_if_packed(store: &Store, source: &Source) -> Result<Option<String>, SplitError> {
+/// Pieces of a packed file suit a checksum, but no program that expects its content. The file is at
+/// `start` in its blob.
+fn note_if_packed(
+    store: &Store,
+    file: &File<'_>,
+    start: u64,
+) -> Result<Option<String>, SplitError> {
     let mut head = [0; Format::HEAD_BYTES];
-    let len = read_up_to(&mut store.open_file(source.blob)?.0, &mut head)?;
+    let mut bytes = store.open_range(file.blob, start, file.len)?;
+    let len = read_up_to(&mut bytes, &mut head)?;
     let Some(format) = Format::of(&head[..len]) else {
         return Ok(None);
     };
     Ok(Some(format!(
         "{} is {}, and tasks get pieces of it as it is: if they need its content, {}",
-        shown(source),
+        file.shown(),
         format.name,
         format.remedy
     )))

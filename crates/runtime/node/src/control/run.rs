@@ -48,6 +48,7 @@ fn list_attached_source(request: &mut RunJob) {
             name: "input".into(),
             blob: BlobId::of(bytes),
             len: bytes.len() as u64,
+            files: Vec::new(),
         });
     }
 }

@@ -470,6 +470,7 @@ fn refusal_of(error: SplitError) -> Failure {
         SplitError::TooManySources(_)
         | SplitError::TooLarge
         | SplitError::LargeBlob(_)
+        | SplitError::PackLength(_)
         | SplitError::Content(_)
         | SplitError::File(..) => Failure::new(Code::Invalid, error.to_string()),
         SplitError::Store(error) => put_failure(&error),

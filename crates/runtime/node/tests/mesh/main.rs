@@ -75,6 +75,7 @@ async fn word_count(mesh: &Mesh, number: usize, text: &str) -> (SubmitJob, [Blob
         name: "text".into(),
         blob: input,
         len: text.len() as u64,
+        files: Vec::new(),
     };
     let mut job = rig::job(
         map,

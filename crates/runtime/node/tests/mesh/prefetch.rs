@@ -21,6 +21,7 @@ async fn cores_hardly_wait_for_inputs_after_the_first() {
         name: "inputs".into(),
         blob: mesh.upload(0, &bytes).await,
         len: bytes.len() as u64,
+        files: Vec::new(),
     };
     let input = Input::Split {
         header: false,

@@ -17,6 +17,7 @@ fn request() -> RunJob {
         name: "text".into(),
         blob: BlobId::of(TEXT),
         len: TEXT.len() as u64,
+        files: Vec::new(),
     };
     let input = Input::Split {
         sources: vec![source],
@@ -49,6 +50,7 @@ async fn the_report_has_the_hash_of_a_long_followed_output() {
         name: "bytes".into(),
         blob: mesh.upload(0, &bytes).await,
         len: bytes.len() as u64,
+        files: Vec::new(),
     };
     let input = Input::Split {
         sources: vec![source],

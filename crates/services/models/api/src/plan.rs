@@ -172,6 +172,7 @@ impl Plan {
                 name: "request".into(),
                 blob,
                 len,
+                files: Vec::new(),
             }],
             split: self.split,
             header: false,

@@ -1,4 +1,4 @@
-//! The blobs of one file: read as one stream, and replaced if tasks are to read other bytes.
+//! The blobs of one upload: read as one stream, and replaced if tasks are to read other bytes.
 
 use super::SplitError;
 use pocketmesh_api::submit::SEGMENT_BYTES;
@@ -48,7 +48,7 @@ impl Read for Joined<'_> {
     }
 }
 
-/// Collects the parts of a file in blobs, each of which ends where a part ends. As long as the
+/// Collects the parts of files in blobs, each of which ends where a part ends. As long as the
 /// parts repeat the uploaded blobs byte for byte, it uses those and writes nothing.
 pub struct Rewriter<'a> {
     store: &'a Store,

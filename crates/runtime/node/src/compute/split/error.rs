@@ -29,6 +29,8 @@ pub enum SplitError {
     TooLarge,
     #[error("the blob {0} has more than 1 GiB, so it cannot be split: name its file instead")]
     LargeBlob(BlobId),
+    #[error("the files of the source {0} do not add up to its length: correct their lengths")]
+    PackLength(BlobId),
     #[error(transparent)]
     Content(#[from] Problem),
     #[error("cannot split {0}: {1}")]

@@ -1,9 +1,10 @@
-//! Divides one file into parts of lines or records, in constant memory for any length of line.
+//! Divides files into parts of lines or records, in constant memory for any length of line.
 //! specs/guides/text.md has the rules.
 
 use super::{
     Problem, SplitError,
     blobs::{Joined, Rewriter},
+    sources::Upload,
 };
 use crate::compute::input_names::JUMPS_MAX;
 use pocketmesh_blobs::Store;
@@ -11,7 +12,7 @@ use pocketmesh_inputs::table::{HEADER_BYTES_MAX, Scanner};
 use pocketmesh_text::Reader;
 use pocketmesh_types::{Hash, Output, limits};
 use std::{
-    io::{BufRead, Read},
+    io::{self, BufRead, Read},
     mem,
 };
 
@@ -41,8 +42,6 @@ pub enum Item {
 /// Where the parts of a file are.
 #[derive(Debug, Default)]
 pub struct Layout {
-    /// The blobs that hold all parts, and nothing else.
-    pub blobs: Vec<Output>,
     /// The length of each part.
     pub lens: Vec<u32>,
     /// The length of the first item.
@@ -51,24 +50,53 @@ pub struct Layout {
     pub jumps: Vec<(u32, u64)>,
 }
 
-/// Divides the file that consists of the `uploaded` blobs. Pins new blobs for `owner`.
-pub fn divide(
-    store: &Store,
-    owner: Hash,
-    uploaded: &[Output],
-    rule: Rule,
-) -> Result<Layout, SplitError> {
-    let bytes = Joined::open(store, uploaded);
-    let divider = Divider::new(rule, Rewriter::new(store, owner, uploaded));
-    match rule.item {
-        Item::RawLine => divider.read(bytes),
-        Item::Line | Item::Record => divider.read(Reader::new(bytes)),
+impl Layout {
+    /// The length of all parts together.
+    pub fn bytes(&self) -> u64 {
+        self.lens.iter().copied().map(u64::from).sum()
     }
 }
 
-struct Divider<'a> {
+/// The parts of the files of an upload.
+pub struct Divided {
+    /// The blobs that hold all parts, and nothing else.
+    pub blobs: Vec<Output>,
+    /// One for each file.
+    pub layouts: Vec<Layout>,
+}
+
+/// Divides each file of an upload by itself. Pins new blobs for `owner`.
+pub fn divide(
+    store: &Store,
+    owner: Hash,
+    upload: &Upload<'_>,
     rule: Rule,
-    output: Rewriter<'a>,
+) -> Result<Divided, SplitError> {
+    let mut uploaded = Joined::open(store, &upload.blobs);
+    let mut output = Rewriter::new(store, owner, &upload.blobs);
+    let mut layouts = Vec::new();
+    for file in &upload.files {
+        let mut bytes = uploaded.by_ref().take(file.len);
+        let divider = Divider::new(rule, &mut output);
+        let layout = match rule.item {
+            Item::RawLine => divider.read(&mut bytes),
+            Item::Line | Item::Record => divider.read(Reader::new(&mut bytes)),
+        };
+        layouts.push(layout.map_err(|error| match error {
+            SplitError::Content(problem) => SplitError::File(file.shown(), problem),
+            error => error,
+        })?);
+        if bytes.limit() > 0 {
+            return Err(SplitError::Read(io::ErrorKind::UnexpectedEof.into()));
+        }
+    }
+    let blobs = output.finish()?;
+    Ok(Divided { blobs, layouts })
+}
+
+struct Divider<'a, 'store> {
+    rule: Rule,
+    output: &'a mut Rewriter<'store>,
     layout: Layout,
     /// `Some` for records.
     table: Option<Scanner>,
@@ -90,8 +118,8 @@ struct Part {
     items: u64,
 }
 
-impl<'a> Divider<'a> {
-    fn new(rule: Rule, output: Rewriter<'a>) -> Self {
+impl<'a, 'store> Divider<'a, 'store> {
+    fn new(rule: Rule, output: &'a mut Rewriter<'store>) -> Self {
         Self {
             rule,
             output,
@@ -172,7 +200,7 @@ impl<'a> Divider<'a> {
         if self.part.len == 0 {
             self.begin_part(line)?;
         }
-        self.part.write(&mut self.output, piece)?;
+        self.part.write(self.output, piece)?;
         self.part.items += u64::from(ends_item);
         let is_full = ends_item && u64::from(self.part.len) >= self.rule.bytes;
         if is_full || self.part.items == self.rule.per_part {
@@ -191,7 +219,7 @@ impl<'a> Divider<'a> {
         }
         self.expected_line = line.saturating_add(self.rule.per_part);
         self.part.line = line;
-        self.part.write(&mut self.output, &self.header)
+        self.part.write(self.output, &self.header)
     }
 
     fn end_part(&mut self) -> Result<(), SplitError> {
@@ -206,7 +234,6 @@ impl<'a> Divider<'a> {
         if self.part.len > 0 {
             self.end_part()?;
         }
-        self.layout.blobs = self.output.finish()?;
         Ok(self.layout)
     }
 }

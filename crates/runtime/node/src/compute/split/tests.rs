@@ -25,6 +25,7 @@ impl Rig {
             name: name.into(),
             blob: self.store.put(bytes).expect("stored"),
             len: 0,
+            files: Vec::new(),
         }
     }
 

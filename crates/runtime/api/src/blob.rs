@@ -1,8 +1,10 @@
-//! Blobs as they cross the socket: always streamed, never held in memory as a whole.
+//! Blobs as they cross the socket: a large one is streamed, and small ones travel in batches.
 
+mod batch;
 mod chunks;
 
-use crate::endpoint::{Endpoint, Parameter, Path, Raw, Upload};
+use crate::endpoint::{Endpoint, Json, Parameter, Path, Raw, Upload};
+pub use batch::{Batch, BatchSize};
 pub use chunks::{CHUNK_BYTES, Chunk, Chunks};
 use pocketmesh_types::BlobId;
 use schemars::JsonSchema;
@@ -17,6 +19,14 @@ pub const PUT_BLOB: Endpoint<Upload, Blob> =
 
 pub const GET_BLOB: Endpoint<Path<BlobPath>, Raw> =
     Endpoint::get("/v1/blobs/{id}", "Download a blob");
+
+/// The body is a [`Batch`]. All of its blobs are on disk when the answer comes.
+pub const PUT_BLOBS: Endpoint<Upload, Vec<Blob>> =
+    Endpoint::post("/v1/blobs/upload", "Upload many small blobs").within(Duration::MAX);
+
+/// The answer is a [`Batch`] of the named blobs, in their order.
+pub const GET_BLOBS: Endpoint<Json<Vec<BlobId>>, Raw> =
+    Endpoint::post("/v1/blobs/download", "Download many small blobs").within(Duration::MAX);
 
 /// A blob that the daemon has stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -10,6 +10,7 @@
 
 mod buffers;
 mod exchange;
+mod file_system;
 mod offload;
 pub mod store;
 mod tree;
@@ -25,6 +26,7 @@ pub use exchange::{
     serve::{Content, ServeError, Served, serve},
     uplink::{Rates, Strangers, Uplink},
 };
+pub use file_system::FileSystem;
 pub use store::{Durability, HashTrees, InPlace, Store};
 pub use tree::{GROUP_BYTES, PART_BYTES, groups_of_part};
 pub use write_back::WriteBack;

@@ -5,6 +5,7 @@
 //! `spawn_blocking`. Only one store may use a folder at a time; the lock of the data folder ensures
 //! that.
 
+mod batch;
 mod cache;
 mod catalogue;
 mod excerpts;

@@ -2,6 +2,7 @@
 //! blobs being written, `partial/` for blobs being fetched, `kept/` for the blobs that the user
 //! keeps, `damaged/` for damaged ones. specs/protocol/blobs.md §2.
 
+use crate::FileSystem;
 use pocketmesh_io::{atomic_file::sync_folder, files::unless_absent};
 use pocketmesh_types::BlobId;
 use std::{
@@ -248,6 +249,10 @@ impl Files {
             synced.store(true, Ordering::Release);
         }
         sync_folder(&self.folder_of(id))
+    }
+
+    pub fn file_system(&self) -> Option<FileSystem> {
+        FileSystem::of(&self.folder)
     }
 
     pub fn open_blob(&self, id: BlobId) -> io::Result<File> {

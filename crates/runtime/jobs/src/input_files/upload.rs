@@ -1,12 +1,18 @@
-//! Uploads the files for `/in` to the daemon, each distinct content once.
+//! Uploads the files for `/in` to the daemon, each distinct content once. Small ones travel in
+//! batches.
 
 use crate::{
     input_files::{
         InputFiles,
         file::{FILE, blob_of},
     },
-    sources::{Source, unreadable::{cannot_read, changed}},
+    sources::{
+        Source, small,
+        unreadable::{cannot_read, changed},
+    },
 };
+use pocketmesh_api::blob::{Batch, BatchSize, PUT_BLOBS};
+use pocketmesh_api::pack::SMALL_FILE_BYTES_MAX;
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
 use pocketmesh_cli::{outcome::Error, ui::activity::Activity};
 use pocketmesh_io::spawn_blocking;
@@ -29,8 +35,20 @@ impl InputFiles {
     ) -> Result<Vec<api::InputFile>, Error> {
         let mut sent = BTreeSet::new();
         let mut files = Vec::with_capacity(self.0.len());
+        let mut waiting = Waiting::default();
         for file in &self.0 {
             let content = match file.len {
+                Some(len @ ..=SMALL_FILE_BYTES_MAX) => {
+                    let bytes = small::read(&file.path, len).await?;
+                    let bytes = bytes.filter(|bytes| bytes.len() as u64 == len);
+                    let bytes = bytes.ok_or_else(|| changed(&file.path))?;
+                    let content = Output::of(&bytes);
+                    if sent.insert(content) {
+                        waiting.add(client, &bytes).await?;
+                    }
+                    activity.bytes().inc(len);
+                    content
+                }
                 Some(len) => {
                     let content = identify(&file.path, len).await?;
                     if !sent.insert(content) {
@@ -48,7 +66,32 @@ impl InputFiles {
                 len: content.len,
             });
         }
+        waiting.send(client).await?;
         Ok(files)
+    }
+}
+
+/// Small files that are read, and not yet sent.
+#[derive(Default)]
+struct Waiting(Option<(Batch, BatchSize)>);
+
+impl Waiting {
+    async fn add(&mut self, client: &Client, bytes: &[u8]) -> Result<(), Error> {
+        let len = bytes.len() as u64;
+        if self.0.as_ref().is_some_and(|(_, size)| !size.has_room(len)) {
+            self.send(client).await?;
+        }
+        let (batch, size) = self.0.get_or_insert_default();
+        batch.push(bytes);
+        size.add(len);
+        Ok(())
+    }
+
+    async fn send(&mut self, client: &Client) -> Result<(), Error> {
+        if let Some((batch, _)) = self.0.take() {
+            client.call(PUT_BLOBS, batch.into_chunks()).await?;
+        }
+        Ok(())
     }
 }
 

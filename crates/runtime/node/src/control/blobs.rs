@@ -3,7 +3,7 @@
 use super::{ControlServer, damage, stream::pieces};
 use crate::{compute::pins, driver::Driver};
 use futures::{StreamExt, stream};
-use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
+use pocketmesh_api::blob::{Batch, BatchSize, GET_BLOB, GET_BLOBS, PUT_BLOB, PUT_BLOBS};
 use pocketmesh_api::held::{
     COLLECT_BLOBS, DESCRIBE_BLOB, FETCH_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB,
 };
@@ -12,12 +12,12 @@ use pocketmesh_api::{
     HeldBlob, HeldBlobs, PeerBytes, endpoint::Items,
 };
 use pocketmesh_blobs::{
-    Durability, FetchError, Fetched, Progress, Wanted,
+    Durability, FetchError, Fetched, Progress, Store, Wanted,
     store::{Blob, PutError},
 };
 use pocketmesh_home::services;
 use pocketmesh_host::{
-    answers::{on_disk, put_into},
+    answers::{on_disk, put_failure, put_into},
     transfer,
 };
 use pocketmesh_io::{Spawned, spawn, spawn_blocking};
@@ -32,6 +32,8 @@ const UPDATE_EVERY: Duration = Duration::from_millis(100);
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(PUT_BLOB, server, put);
     api.on(GET_BLOB, server, get);
+    api.on(PUT_BLOBS, server, put_batch);
+    api.on(GET_BLOBS, server, get_batch);
     api.on(LIST_BLOBS, server, list);
     api.on(DESCRIBE_BLOB, server, describe);
     api.on(KEEP_BLOB, server, keep);
@@ -42,7 +44,28 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn put(server: &ControlServer, bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
     server.require_room().await?;
-    match put_into(&server.store, bytes).await {
+    explain_quota(server, put_into(&server.store, bytes).await).await
+}
+
+async fn put_batch(server: &ControlServer, bytes: Chunks) -> Answer<Vec<pocketmesh_api::Blob>> {
+    server.require_room().await?;
+    let batch = Batch::receive(bytes).await?;
+    let store = server.store.clone();
+    let stored = on_disk(move || {
+        let contents = batch.blobs()?;
+        let ids = store.put_all_durable(&contents);
+        let ids = ids.map_err(|error| put_failure(&error))?.into_iter();
+        let lens = contents.iter().map(|bytes| bytes.len() as u64);
+        let blobs = ids
+            .zip(lens)
+            .map(|(id, len)| pocketmesh_api::Blob { id, len });
+        Ok(blobs.collect())
+    });
+    explain_quota(server, stored.await?).await
+}
+
+async fn explain_quota<T>(server: &ControlServer, stored: Answer<T>) -> Answer<T> {
+    match stored {
         Err(failure) if failure.code == Code::Quota => {
             // The store knows only its quota, which falls with the free space.
             let refusal = server.with_driver(Driver::refusal_of_disk).await?;
@@ -57,16 +80,41 @@ async fn put(server: &ControlServer, bytes: Chunks) -> Answer<pocketmesh_api::Bl
 pub(super) async fn get(server: &ControlServer, id: BlobId) -> Answer<Chunks> {
     let store = server.store.clone();
     let opened = on_disk(move || outlast(|| store.open_file(id))).await?;
-    let (file, _) = opened.map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound if server.store.is_damaged(id) => {
-            let cause = server.store.fate_of(id);
+    let (file, _) = opened.map_err(|error| unreadable(&server.store, id, &error))?;
+    Ok(pieces(Box::new(move || Ok(Box::new(file)))))
+}
+
+/// Reads all blobs before it answers, so that a missing one is a failure with a reason.
+async fn get_batch(server: &ControlServer, ids: Vec<BlobId>) -> Answer<Chunks> {
+    let store = server.store.clone();
+    let read = on_disk(move || {
+        let mut batch = Batch::default();
+        let mut size = BatchSize::default();
+        for id in ids {
+            let absent = || unreadable(&store, id, &io::ErrorKind::NotFound.into());
+            let len = store.len(id).ok_or_else(absent)?;
+            if !size.has_room(len) {
+                return Err(Batch::too_large());
+            }
+            size.add(len);
+            let bytes = outlast(|| store.read_range(id, 0..len));
+            batch.push(&bytes.map_err(|error| unreadable(&store, id, &error))?);
+        }
+        Ok(batch.into_chunks())
+    });
+    read.await?
+}
+
+fn unreadable(store: &Store, id: BlobId, error: &io::Error) -> Failure {
+    match error.kind() {
+        io::ErrorKind::NotFound if store.is_damaged(id) => {
+            let cause = store.fate_of(id);
             let message = format!("{cause}: `pocketmesh status` says what to do");
             Failure::new(Code::NotFound, message)
         }
         io::ErrorKind::NotFound => missing(id),
         _ => Failure::internal(error),
-    })?;
-    Ok(pieces(Box::new(move || Ok(Box::new(file)))))
+    }
 }
 
 async fn list(server: &ControlServer, (): ()) -> Answer<HeldBlobs> {
@@ -221,7 +269,7 @@ struct Fetch {
     /// `None` once the last update was sent.
     task: Option<Task>,
     progress: Arc<Progress>,
-    store: pocketmesh_blobs::Store,
+    store: Store,
     network: Handle,
     id: BlobId,
 }

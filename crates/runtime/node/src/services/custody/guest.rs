@@ -77,6 +77,7 @@ impl Caller {
         }
         pass!(|_| Blobs(Vec::new()) => builtin::LIST_PROGRAMS);
         pass!(|id| Blobs(vec![*id]) => blob::GET_BLOB, held::DESCRIBE_BLOB);
+        pass!(|ids| Blobs(ids.clone()) => blob::GET_BLOBS);
         pass!(|all| Blobs(ids_of(all)) => submit::CHECK_PROGRAMS, submit::COMPILE_PROGRAMS);
         pass!(|id| Job(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB);
         pass!(|id| Job(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
@@ -88,6 +89,7 @@ impl Caller {
         api.route(quote::TRY_JOB, |_| std::future::ready(Ok(None)));
         api.on(custody::GET_TERMS, &self, Self::terms);
         api.on(blob::PUT_BLOB, &self, Self::put);
+        api.on(blob::PUT_BLOBS, &self, Self::put_batch);
         api.on(result::LIST_FILES, &self, Self::files);
         api.on(job::LIST_JOBS, &self, Self::jobs);
         api.on(job::RESUME_JOB, &self, Self::resume);
@@ -159,17 +161,35 @@ impl Caller {
     }
 
     async fn put(&self, chunks: Chunks) -> Answer<Blob> {
-        let Custodian { daemon, blobs, .. } = &*self.custodian;
+        let chunks = self.limit(chunks)?;
+        let stored = self.custodian.daemon.call(blob::PUT_BLOB, chunks).await?;
+        self.note_uploaded(&[stored]);
+        Ok(stored)
+    }
+
+    async fn put_batch(&self, chunks: Chunks) -> Answer<Vec<Blob>> {
+        let chunks = self.limit(chunks)?;
+        let stored = self.custodian.daemon.call(blob::PUT_BLOBS, chunks).await?;
+        self.note_uploaded(&stored);
+        Ok(stored)
+    }
+
+    /// Holds a guest's upload to its terms.
+    fn limit(&self, chunks: Chunks) -> Answer<Chunks> {
         let Some(Allowance { account, terms }) = self.allowance else {
-            return daemon.call(blob::PUT_BLOB, chunks).await;
+            return Ok(chunks);
         };
         if now() >= terms.until {
             return Err(Refusal::Expired.into());
         }
-        let chunks = blobs.limit(account, terms.disk, chunks);
-        let stored = daemon.call(blob::PUT_BLOB, chunks).await?;
-        blobs.add(self.peer, [stored.id].into_iter());
-        Ok(stored)
+        Ok(self.custodian.blobs.limit(account, terms.disk, chunks))
+    }
+
+    fn note_uploaded(&self, blobs: &[Blob]) {
+        if self.allowance.is_some() {
+            let ids = blobs.iter().map(|blob| blob.id);
+            self.custodian.blobs.add(self.peer, ids);
+        }
     }
 
     async fn files(&self, input: (JobId, ResultScope)) -> Answer<Items<TaskFiles>> {

@@ -24,7 +24,7 @@ use pocketmesh_io::{Spawned, spawn};
 use returned::is_returned;
 use std::path::Path;
 use stdout::Stdout;
-use task_files::{STDOUT, save};
+use task_files::{EntryWriter, STDOUT, save};
 
 /// How the result was computed and checked.
 pub const REPORT: &str = "report.json";
@@ -175,6 +175,7 @@ async fn write_files(
     fresh: &FreshFolder,
 ) -> Result<bool, Error> {
     let mut is_whole = true;
+    let mut writer = EntryWriter::new(client, fresh);
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
         let folder = names.folder(list.index);
@@ -182,10 +183,11 @@ async fn write_files(
         let roots = std::mem::take(&mut list.returned);
         for (path, entry) in task_files::entries(list) {
             if !(go_home && is_returned(&roots, &path)) {
-                is_whole &= task_files::write(client, fresh, (&folder, &path), &entry).await?;
+                is_whole &= writer.write((&folder, &path), &entry).await?;
             }
         }
     }
+    writer.finish().await?;
     Ok(is_whole)
 }
 

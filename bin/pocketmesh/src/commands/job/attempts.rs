@@ -14,7 +14,7 @@ use pocketmesh_cli::{
 use pocketmesh_home::Size;
 use pocketmesh_jobs::{
     attempts::{self, live},
-    result_folder::task_files,
+    result_folder::task_files::{self, EntryWriter},
     run::{self, follow::snapshot},
 };
 use pocketmesh_types::{Folder, Output};
@@ -112,9 +112,11 @@ async fn write(
     let list = attempt.outcome.map(|outcome| outcome.files);
     if let Some(list) = list.filter(|list| list.len > 0) {
         let below = format!("{folder}/files");
+        let mut writer = EntryWriter::new(client, fresh);
         for (path, entry) in read_list(client, list).await?.entries() {
-            task_files::write(client, fresh, (&below, path), entry).await?;
+            writer.write((&below, path), entry).await?;
         }
+        writer.finish().await?;
     }
     Ok(())
 }

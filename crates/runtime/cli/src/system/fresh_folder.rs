@@ -8,9 +8,9 @@
 //! written twice, and symbolic links are never followed.
 
 use crate::outcome::Error;
-use pocketmesh_blobs::WriteBack;
+use pocketmesh_blobs::{FileSystem, WriteBack};
 use pocketmesh_types::folder::{self, Folder, PARTIAL_PREFIX as PARTIAL};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
@@ -44,6 +44,9 @@ pub struct FreshFolder {
     _lock: File,
     is_new: bool,
     unsynced: RefCell<Vec<NewFile>>,
+    file_system: Option<FileSystem>,
+    /// Whether more files wait than `unsynced` can hold, so that the file system has to be synced.
+    has_overflowed: Cell<bool>,
 }
 
 /// A file in the folder that is being written.
@@ -114,6 +117,8 @@ impl FreshFolder {
         let _ = lock.try_lock();
         Ok(Self {
             dir: dir.into(),
+            file_system: FileSystem::of(partial.path()),
+            has_overflowed: Cell::new(false),
             partial,
             _lock: lock,
             is_new,
@@ -219,7 +224,12 @@ impl FreshFolder {
     /// Takes a complete file. It is synced together with others.
     pub fn close(&self, file: NewFile) -> Result<(), Error> {
         if self.unsynced.borrow().len() == UNSYNCED_MAX {
-            self.sync()?;
+            if self.file_system.is_some() {
+                self.has_overflowed.set(true);
+                self.unsynced.borrow_mut().clear();
+            } else {
+                self.sync()?;
+            }
         }
         self.unsynced.borrow_mut().push(file);
         Ok(())
@@ -228,6 +238,12 @@ impl FreshFolder {
     /// Waits until the closed files are on disk.
     pub fn sync(&self) -> Result<(), Error> {
         let mut files = self.unsynced.take();
+        if let Some(file_system) = &self.file_system
+            && self.has_overflowed.take()
+        {
+            let synced = file_system.sync();
+            return synced.map_err(|error| cannot(&self.dir, &error));
+        }
         let share = files.len().div_ceil(SYNC_THREADS).max(1);
         let sync_all = |files: &mut [NewFile]| files.iter_mut().try_for_each(NewFile::sync);
         thread::scope(|scope| {

@@ -7,7 +7,10 @@ mod tally;
 
 use crate::{
     attempts,
-    result_folder::{misses::Misses, task_files},
+    result_folder::{
+        misses::Misses,
+        task_files::{self, EntryWriter},
+    },
 };
 use changes::{Changes, Places};
 use futures::StreamExt;
@@ -96,9 +99,11 @@ pub async fn write(
     since: UnixTime,
     misses: &Misses,
 ) -> Result<Returned, Error> {
+    let fresh = FreshFolder::begin_among(folder)?;
+    let mut writer = EntryWriter::new(client, &fresh);
     let mut arrival = Arrival {
         folder,
-        fresh: FreshFolder::begin_among(folder)?,
+        replacing: Vec::new(),
         named: BTreeSet::new(),
         added: BTreeMap::new(),
         added_folders: Vec::new(),
@@ -112,16 +117,18 @@ pub async fn write(
         if !misses.has(list.index) {
             // A sandboxed task has no attempt, nor has a result that a rerun has taken over.
             let began = began.get(&list.index).copied().unwrap_or(since);
-            arrival.fetch(client, list, began).await?;
+            arrival.fetch(&mut writer, list, began).await?;
         }
     }
-    arrival.finish()
+    writer.finish().await?;
+    arrival.finish(fresh)
 }
 
 /// The files of a job on their way into its working folder.
 struct Arrival<'a> {
     folder: &'a Path,
-    fresh: FreshFolder,
+    /// The returned files, each with the mode that its task has given it.
+    replacing: Vec<(String, Option<u32>)>,
     /// The returned paths and the folders above them, below `folder`.
     named: BTreeSet<PathBuf>,
     /// The files that need a free path, each with the index of its task.
@@ -135,15 +142,12 @@ impl Arrival<'_> {
     /// Fetches what one line of a task names.
     async fn fetch(
         &mut self,
-        client: &Client,
+        writer: &mut EntryWriter<'_>,
         mut list: TaskFiles,
         began: UnixTime,
     ) -> Result<(), Error> {
         let Self {
-            folder,
-            fresh,
-            returned,
-            ..
+            folder, returned, ..
         } = self;
         let index = list.index;
         let roots = std::mem::take(&mut list.returned);
@@ -168,7 +172,7 @@ impl Arrival<'_> {
                     if is_written_already(&place, file) {
                         returned.written += 1;
                     } else if *self.added.entry(path.clone()).or_insert(index) == index {
-                        task_files::write(client, fresh, ("", &path), &entry).await?;
+                        writer.write(("", &path), &entry).await?;
                     } else {
                         returned.leave_out_added(&path);
                     }
@@ -193,9 +197,9 @@ impl Arrival<'_> {
                     }
                 }
                 _ => {
-                    task_files::write(client, fresh, ("", &path), &entry).await?;
+                    writer.write(("", &path), &entry).await?;
                     if let Entry::File(file) = &entry {
-                        changes::keep_mode(&place, &fresh.partial().join(&path), file.mode)?;
+                        self.replacing.push((path, file.mode));
                     }
                     returned.written += 1;
                 }
@@ -206,14 +210,17 @@ impl Arrival<'_> {
     }
 
     /// Changes the working folder.
-    fn finish(mut self) -> Result<Returned, Error> {
+    fn finish(mut self, fresh: FreshFolder) -> Result<Returned, Error> {
+        for (path, mode) in &self.replacing {
+            changes::keep_mode(&self.folder.join(path), &fresh.partial().join(path), *mode)?;
+        }
         for (path, index) in std::mem::take(&mut self.added) {
             // This takes the path in one step, because another command may want it too.
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
             let reserved = (self.make_folders(parent))
                 .and_then(|()| File::create_new(self.folder.join(&path)));
             if reserved.is_err() {
-                self.fresh.remove(&path)?;
+                fresh.remove(&path)?;
             }
             self.count_added(path, index, reserved.is_ok());
         }
@@ -221,19 +228,19 @@ impl Arrival<'_> {
             let is_made = folder::is_path(&path) && self.make_folders(&path).is_ok();
             self.count_added(path, index, is_made);
         }
-        let partial = self.fresh.partial().to_owned();
+        let partial = fresh.partial().to_owned();
         let places = Places {
             folder: self.folder,
             partial: &partial,
             named: &self.named,
         };
-        self.fresh.sync()?;
+        fresh.sync()?;
         // First, because a file may take the place of a folder.
         for changes in self.changes.values() {
             changes.set_modes_of_files(&places)?;
             changes.remove(&places, &mut self.returned);
         }
-        self.fresh.merge(&self.named)?;
+        fresh.merge(&self.named)?;
         for changes in self.changes.values() {
             changes.set_modes_of_folders(&places)?;
         }

@@ -1,7 +1,8 @@
 //! Writes the files, links and folders that tasks have left. specs/protocol/sent.md §4.
 
 use futures::{Stream, StreamExt};
-use pocketmesh_api::{Chunk, Chunks, Client, TaskFiles, blob::GET_BLOB};
+use pocketmesh_api::blob::{Batch, BatchSize, GET_BLOB, GET_BLOBS};
+use pocketmesh_api::{Chunk, Chunks, Client, TaskFiles, pack::SMALL_FILE_BYTES_MAX};
 use pocketmesh_cli::{
     format::terminal::one_line,
     outcome::Error,
@@ -40,42 +41,119 @@ pub fn entries(list: TaskFiles) -> impl Iterator<Item = (String, Entry)> {
     files.chain(links).chain(folders)
 }
 
-/// Writes an entry in the folder `below`, unless it is a link that leads out of that folder. Says
-/// whether it did.
-pub async fn write(
-    client: &Client,
-    fresh: &FreshFolder,
-    (below, path): (&str, &str),
-    entry: &Entry,
-) -> Result<bool, Error> {
-    match entry {
-        Entry::File(File {
-            content,
-            mode,
-            modified,
-        }) => {
-            let mut new = fresh.create_with(below, path, *mode)?;
-            copy(client.call(GET_BLOB, content.id).await?, &mut new).await?;
-            if let Some(time) = modified {
-                new.set_modified(UNIX_EPOCH + *time)?;
-            }
-            let len = new.len();
-            fresh.close(new)?;
-            if len != content.len {
-                return Err(Error::failed(format!(
-                    "the file {path:?} of the result has {len} bytes instead of {}",
-                    content.len
-                )));
-            }
-        }
-        Entry::Folder => fresh.create_folder(below, path)?,
-        Entry::Link(target) if fresh.create_link(below, path, target)? => {}
-        Entry::Link(target) => {
-            warn_of_link(path, target);
-            return Ok(false);
+/// Writes entries to a folder. Small files wait until a batch of them is worth a request, so they
+/// are there only after [`finish`](Self::finish).
+pub struct EntryWriter<'a> {
+    client: &'a Client,
+    fresh: &'a FreshFolder,
+    waiting: Vec<Placed>,
+    size: BatchSize,
+}
+
+/// A file at `path` in the folder `below`.
+struct Placed {
+    below: String,
+    path: String,
+    file: File,
+}
+
+impl<'a> EntryWriter<'a> {
+    pub fn new(client: &'a Client, fresh: &'a FreshFolder) -> Self {
+        Self {
+            client,
+            fresh,
+            waiting: Vec::new(),
+            size: BatchSize::default(),
         }
     }
-    Ok(true)
+
+    /// Takes an entry for the folder `below`, unless it is a link that leads out of that folder.
+    /// Says whether it did.
+    pub async fn write(
+        &mut self,
+        (below, path): (&str, &str),
+        entry: &Entry,
+    ) -> Result<bool, Error> {
+        match entry {
+            Entry::File(file) => {
+                let placed = Placed {
+                    below: below.into(),
+                    path: path.into(),
+                    file: *file,
+                };
+                self.write_file(placed).await?;
+            }
+            Entry::Folder => self.fresh.create_folder(below, path)?,
+            Entry::Link(target) if self.fresh.create_link(below, path, target)? => {}
+            Entry::Link(target) => {
+                warn_of_link(path, target);
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Writes the files that wait.
+    pub async fn finish(mut self) -> Result<(), Error> {
+        self.write_waiting().await
+    }
+
+    async fn write_file(&mut self, placed: Placed) -> Result<(), Error> {
+        let Output { id, len } = placed.file.content;
+        if len > SMALL_FILE_BYTES_MAX {
+            let mut new = placed.create(self.fresh)?;
+            copy(self.client.call(GET_BLOB, id).await?, &mut new).await?;
+            return placed.close(new, self.fresh);
+        }
+        if !self.size.has_room(len) {
+            self.write_waiting().await?;
+        }
+        self.size.add(len);
+        self.waiting.push(placed);
+        Ok(())
+    }
+
+    async fn write_waiting(&mut self) -> Result<(), Error> {
+        let waiting = std::mem::take(&mut self.waiting);
+        self.size = BatchSize::default();
+        if waiting.is_empty() {
+            return Ok(());
+        }
+        let ids = Vec::from_iter(waiting.iter().map(|placed| placed.file.content.id));
+        let chunks = self.client.call(GET_BLOBS, &ids).await?;
+        let batch = Batch::receive(chunks).await.map_err(Error::failed)?;
+        let contents = batch.blobs().map_err(Error::failed)?;
+        if contents.len() != waiting.len() {
+            return Err(ended_early("files are missing"));
+        }
+        for (placed, bytes) in waiting.iter().zip(contents) {
+            let mut new = placed.create(self.fresh)?;
+            new.write(bytes)?;
+            placed.close(new, self.fresh)?;
+        }
+        Ok(())
+    }
+}
+
+impl Placed {
+    fn create(&self, fresh: &FreshFolder) -> Result<NewFile, Error> {
+        fresh.create_with(&self.below, &self.path, self.file.mode)
+    }
+
+    fn close(&self, new: NewFile, fresh: &FreshFolder) -> Result<(), Error> {
+        if new.len() != self.file.content.len {
+            return Err(Error::failed(format!(
+                "the file {:?} of the result has {} bytes instead of {}",
+                self.path,
+                new.len(),
+                self.file.content.len
+            )));
+        }
+        if let Some(time) = self.file.modified {
+            new.set_modified(UNIX_EPOCH + time)?;
+        }
+        fresh.close(new)
+    }
 }
 
 /// Says that a link is left out, also with `--quiet`.

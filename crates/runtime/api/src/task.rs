@@ -1,7 +1,7 @@
 //! Single tasks of a job: what one said, and everything that it takes to run it again.
 
-use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Raw};
-use crate::{InputFile, Limits, Origin, Submitted};
+use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Query, Raw};
+use crate::{Failure, InputFile, Limits, Origin, Submitted};
 use pocketmesh_types::{BlobId, Credits, JobId, JobSpec, NativeNeeds, Outcome, PeerId, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,13 @@ pub const DESCRIBE_TASK: Endpoint<Task, JobTask> =
 pub const GET_TASK_STREAM: Endpoint<(Task, Path<StreamPath>), Raw> = Endpoint::get(
     "/v1/jobs/{id}/tasks/{index}/{stream}",
     "Download what a task read or wrote",
+);
+
+/// For each final task of the range, in task order: a [`LogHead`] as a line of JSON, its standard
+/// output, and the end of its standard error.
+pub const GET_LOGS: Endpoint<(Job, Query<LogRange>), Raw> = Endpoint::get(
+    "/v1/jobs/{id}/logs",
+    "Download what the final tasks of a job wrote",
 );
 
 /// The old job must have ended.
@@ -102,6 +109,32 @@ impl TaskStream {
             Self::Stderr => "stderr",
         }
     }
+}
+
+/// Selects tasks for their logs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LogRange {
+    /// The `{index}` of the first task. The default is the job's first.
+    pub from: Option<u64>,
+    /// The most tasks, final or not. The default is all that follow.
+    pub count: Option<u32>,
+    /// Whether the answer ends at the first task that is not final, instead of skipping it.
+    pub until_gap: bool,
+}
+
+/// The line before each task's bytes in [`GET_LOGS`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogHead {
+    /// The value of `{index}` in the task.
+    pub index: u64,
+    /// The number of bytes that follow the line.
+    pub stdout: u64,
+    /// The number of bytes that follow those.
+    pub stderr: u64,
+    /// Why the task's output cannot be read. Then no bytes follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<Failure>,
 }
 
 /// A request to run a job again, with the same input.

@@ -63,9 +63,14 @@ pub fn json(value: &impl Serialize) -> Result<(), Error> {
 
 /// Prints a value as JSON on one line.
 pub fn json_line(value: &impl Serialize) -> Result<(), Error> {
+    write_lines(&to_json_line(value)?)
+}
+
+/// The text that [`json_line`] prints, with its line break.
+pub fn to_json_line(value: &impl Serialize) -> Result<String, Error> {
     let line = serde_json::to_string(value)
         .map_err(|error| Error::failed(format!("cannot write the answer as JSON: {error}")))?;
-    write_lines(&terminal::escaped(&terminal::json(&line)))
+    Ok(terminal::escaped(&terminal::json(&line)) + "\n")
 }
 
 /// Prints a note for people to standard error. Lost if that is closed.

@@ -1,6 +1,7 @@
-//! Reads the attempts of a native job. specs/protocol/native.md.
+//! Reads the attempts of a native job, and the logs of any tasks. specs/protocol/native.md.
 
 pub mod live;
+pub mod logs;
 
 use pocketmesh_api::Client;
 use pocketmesh_api::attempt::{Attempt, LIST_ATTEMPTS, ListAttempts};

@@ -5,10 +5,10 @@
 //! checks a native task, so that appears while it runs.
 
 use crate::cli::Logs;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
-use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
-use pocketmesh_api::{Chunk, Client, Retracted, TaskStream};
+use pocketmesh_api::task::{DESCRIBE_TASK, LogRange};
+use pocketmesh_api::{Client, Retracted};
 use pocketmesh_cli::{
     context::Context,
     format::quantity,
@@ -16,11 +16,17 @@ use pocketmesh_cli::{
     output,
 };
 use pocketmesh_jobs::{
-    attempts::live::Live,
+    attempts::{
+        live::Live,
+        logs::{Log, TaskLogs},
+    },
     run::follow::{next_snapshot, snapshot},
     summary::retracted,
 };
 use serde_json::json;
+
+/// How much standard output is gathered for one write.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// Prints the standard output and standard error of the tasks.
 pub async fn logs(context: &Context, args: &Logs) -> Outcome {
@@ -41,20 +47,19 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
         stream::empty().boxed()
     };
     let mut shown = 0;
-    for index in (first..=u64::MAX).take(wanted as usize) {
-        let mut is_final = has_ended(&client, &id, index).await?;
-        while !is_final && args.follow && !job.state.is_final() {
-            // The state comes first, so that no result arrives unseen just before the end.
-            job = next_snapshot(&mut updates).await?;
-            is_final = has_ended(&client, &id, index).await?;
-        }
-        if is_final {
-            show(context, &id, index, args.task.is_none()).await?;
-            shown += 1;
-        } else if shown >= job.done {
-            // Millions of tasks may follow, none of which has a result.
+    loop {
+        // The state comes first, so that no result arrives unseen just before the end.
+        let waits = args.follow && !job.state.is_final();
+        let rest = LogRange {
+            from: Some(first + u64::from(shown)),
+            count: Some(wanted - shown),
+            until_gap: waits,
+        };
+        shown += show(context, &id, rest, args.task.is_none()).await?;
+        if !waits || shown >= wanted {
             break;
         }
+        job = next_snapshot(&mut updates).await?;
     }
     if let Some(live) = live {
         live.show_running().await?;
@@ -104,34 +109,54 @@ async fn has_ended(client: &Client, id: &str, index: u64) -> Result<bool, Error>
     Ok(task.outcome.is_some() || task.is_unresolved)
 }
 
-async fn show(context: &Context, id: &str, index: u64, is_numbered: bool) -> Result<(), Error> {
-    let client = context.client();
-    let mut stdout = read(&client, id, index, TaskStream::Stdout).await?;
-    let mut stderr = read(&client, id, index, TaskStream::Stderr).await?;
-    if context.json {
-        return output::json_line(&json!({
+/// Prints the final tasks of a range, and returns their number.
+async fn show(
+    context: &Context,
+    id: &str,
+    range: LogRange,
+    is_numbered: bool,
+) -> Result<u32, Error> {
+    let mut logs = TaskLogs::open(&context.client(), id, range).await?;
+    let mut batch = Vec::new();
+    let mut shown = 0;
+    let ended = loop {
+        let log = match logs.next().await {
+            Ok(Some(log)) => log,
+            ended => break ended,
+        };
+        let (stdout, stderr) = printed(log, context.json, is_numbered)?;
+        batch.extend(stdout);
+        // Both streams may go to one place, where they keep their order.
+        if batch.len() >= BATCH_BYTES || !stderr.is_empty() {
+            output::in_memory(&batch).await?;
+            batch.clear();
+            output::foreign_note(&stderr);
+        }
+        shown += 1;
+    };
+    output::in_memory(&batch).await?;
+    ended.map(|_| shown)
+}
+
+/// What goes to our standard output, and what to our standard error.
+fn printed(log: Log, is_json: bool, is_numbered: bool) -> Result<(Vec<u8>, Vec<u8>), Error> {
+    let Log {
+        index,
+        stdout,
+        stderr,
+    } = log;
+    if is_json {
+        let line = output::to_json_line(&json!({
             "index": index,
             "stdout": String::from_utf8_lossy(&stdout),
             "stderr": String::from_utf8_lossy(&stderr),
-        }));
+        }))?;
+        Ok((line.into(), Vec::new()))
+    } else if is_numbered {
+        Ok((numbered(index, &stdout), numbered(index, &stderr)))
+    } else {
+        Ok((stdout, stderr))
     }
-    if is_numbered {
-        stdout = numbered(index, &stdout);
-        stderr = numbered(index, &stderr);
-    }
-    output::in_memory(&stdout).await?;
-    output::foreign_note(&stderr);
-    Ok(())
-}
-
-/// Reads one stream. The job's output limit bounds its length.
-async fn read(client: &Client, id: &str, index: u64, stream: TaskStream) -> Result<Vec<u8>, Error> {
-    let chunks = client.call(GET_TASK_STREAM, ((id, index), stream)).await?;
-    let chunks: Vec<Chunk> = chunks
-        .try_collect()
-        .await
-        .map_err(|error| Error::failed(format!("the output ended early ({error}): try again")))?;
-    Ok(chunks.concat())
 }
 
 /// Puts the number of a task before each line, and ends the last one.

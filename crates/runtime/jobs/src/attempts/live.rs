@@ -4,10 +4,11 @@
 //! standard output has none: from a gap on, pieces go to standard error, and the rest follows when
 //! the attempt has ended.
 
+use crate::attempts::logs::{Log, TaskLogs};
 use crate::result_folder::task_files::ended_early;
-use futures::StreamExt;
+use futures::{StreamExt, stream};
 use pocketmesh_api::attempt::{Attempt, AttemptState, LIST_ATTEMPTS, ListAttempts, OutputPiece};
-use pocketmesh_api::task::GET_TASK_STREAM;
+use pocketmesh_api::task::{GET_TASK_STREAM, LogRange};
 use pocketmesh_api::{Chunks, Client, TaskStream, blob::GET_BLOB};
 use pocketmesh_cli::{
     context::Context,
@@ -15,6 +16,7 @@ use pocketmesh_cli::{
     outcome::Error,
     output::{self, Sink},
 };
+use pocketmesh_types::limits::INLINE_BYTES_MAX;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -134,8 +136,11 @@ impl Live {
                 .call(LIST_ATTEMPTS, (&self.job, self.request))
                 .await?;
             (self.request.after, self.request.since) = (news.after, news.since);
+            let logs = self.short_logs(&news.ended).await?;
             for attempt in news.ended.iter().chain(&news.running) {
-                self.show(attempt, &mut make_room).await?;
+                let has_succeeded = attempt.state == AttemptState::Succeeded;
+                let log = logs.get(&attempt.index).filter(|_| has_succeeded);
+                self.show(attempt, log, &mut make_room).await?;
             }
             if !news.has_more {
                 return Ok(());
@@ -160,7 +165,42 @@ impl Live {
         self.running.into_values().try_for_each(Shown::finish)
     }
 
-    async fn show(&mut self, attempt: &Attempt, make_room: &mut impl FnMut()) -> Result<(), Error> {
+    /// Fetches the short outputs of the attempts that have succeeded, with one request for each run
+    /// of consecutive tasks. A task that is not final yet is left out.
+    async fn short_logs(&self, ended: &[Attempt]) -> Result<BTreeMap<u64, Log>, Error> {
+        let succeeded = ended
+            .iter()
+            .filter(|attempt| attempt.state == AttemptState::Succeeded);
+        let mut short = Vec::from_iter(succeeded.filter_map(|attempt| {
+            let outcome = attempt.outcome?;
+            let is_shown = outcome.stderr.len > 0 || (self.style.prints && outcome.stdout.len > 0);
+            let is_short = outcome.stdout.len.max(outcome.stderr.len) <= INLINE_BYTES_MAX as u64;
+            is_short.then_some((attempt.index, is_shown))
+        }));
+        short.sort_unstable();
+        let runs = short.chunk_by(|(last, _), (next, _)| next - last == 1);
+        let mut found = BTreeMap::new();
+        for run in runs.filter(|run| run.iter().any(|&(_, is_shown)| is_shown)) {
+            let range = LogRange {
+                from: Some(run[0].0),
+                count: Some(run.len() as u32),
+                until_gap: false,
+            };
+            let mut logs = TaskLogs::open(&self.client, &self.job, range).await?;
+            while let Some(log) = logs.next().await? {
+                found.insert(log.index, log);
+            }
+        }
+        Ok(found)
+    }
+
+    /// `log` has the attempt's outputs, if they are known.
+    async fn show(
+        &mut self,
+        attempt: &Attempt,
+        log: Option<&Log>,
+        make_room: &mut impl FnMut(),
+    ) -> Result<(), Error> {
         let known = self.running.remove(&attempt.number);
         let mut shown = known.unwrap_or_else(|| Shown::new(attempt, self.style));
         let has_stderr = attempt.outcome.is_some_and(|it| it.stderr.len > 0);
@@ -179,11 +219,11 @@ impl Live {
         if let Some(outcome) = attempt.outcome {
             if self.style.prints && shown.stdout.next < outcome.stdout.len {
                 make_room();
-                let whole = whole_stream(&self.client, &self.job, attempt, TaskStream::Stdout);
+                let whole = self.whole(attempt, log, TaskStream::Stdout);
                 shown.stdout.complete(whole.await?).await?;
             }
             if shown.stderr.next < outcome.stderr.len {
-                let whole = whole_stream(&self.client, &self.job, attempt, TaskStream::Stderr);
+                let whole = self.whole(attempt, log, TaskStream::Stderr);
                 shown.stderr.complete(whole.await?).await?;
             }
         }
@@ -198,6 +238,20 @@ impl Live {
             say(attempt, &end_of(attempt));
         }
         Ok(())
+    }
+
+    async fn whole(
+        &self,
+        attempt: &Attempt,
+        log: Option<&Log>,
+        which: TaskStream,
+    ) -> Result<Chunks, Error> {
+        let bytes = match (log, which) {
+            (None, _) => return whole_stream(&self.client, &self.job, attempt, which).await,
+            (Some(log), TaskStream::Stdout) => log.stdout.clone(),
+            (Some(log), _) => log.stderr.clone(),
+        };
+        Ok(stream::iter([Ok(bytes.into())]).boxed())
     }
 }
 

@@ -5,7 +5,7 @@ use super::ControlServer;
 use crate::{compute::results::FilteredResults, driver::Driver};
 use pocketmesh_api::{Answer, ResultScope};
 use pocketmesh_host::answers::on_disk;
-use pocketmesh_types::{JobId, RangeSet, TaskIndex};
+use pocketmesh_types::{JobId, RangeSet};
 
 /// Like [`ControlServer::with_result`], for a request that sends the outputs.
 pub(super) async fn outputs<T: Send + 'static>(
@@ -26,17 +26,26 @@ pub(super) async fn outputs<T: Send + 'static>(
     Ok((results, found))
 }
 
-/// The output of one task is about to be sent.
-pub(super) async fn task(server: &ControlServer, id: JobId, task: TaskIndex) -> Answer<()> {
-    let is_early = server.with_driver(move |driver| {
-        let job = driver.peer().jobs().get(&id);
+/// Returns the tasks that `select` picks among the final ones, whose outputs are about to be sent.
+/// `None` if the job is unknown.
+pub(super) async fn tasks(
+    server: &ControlServer,
+    id: JobId,
+    select: impl FnOnce(&RangeSet) -> RangeSet + Send + 'static,
+) -> Answer<Option<RangeSet>> {
+    let found = server.with_driver(move |driver| {
+        let job = driver.peer().jobs().get(&id)?;
         // Nobody can refute a native result.
-        job.is_some_and(|it| !it.is_over() && !it.spec().is_native() && it.finals().contains(task))
+        let is_early = !job.is_over() && !job.spec().is_native();
+        Some((select(job.finals()), is_early))
     });
-    if is_early.await? {
-        note(server, id, RangeSet::from_iter([task])).await?;
+    let Some((tasks, is_early)) = found.await? else {
+        return Ok(None);
+    };
+    if is_early {
+        note(server, id, tasks.clone()).await?;
     }
-    Ok(())
+    Ok(Some(tasks))
 }
 
 async fn note(server: &ControlServer, id: JobId, tasks: RangeSet) -> Answer<()> {

@@ -4,23 +4,26 @@ use super::{ControlServer, damage, handing_out};
 use crate::{
     compute::{
         parts::InputReader,
-        results::{ResultFilter, stderr_end, stdout_of},
+        results::{ResultFilter, chain, stderr_end, stdout_of},
     },
     control::stream::pieces,
     disk::retention::{self, Why},
     driver::Driver,
 };
-use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
+use pocketmesh_api::task::{DESCRIBE_TASK, GET_LOGS, GET_TASK_STREAM, LogHead, LogRange};
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, JobTask, TaskStream};
 use pocketmesh_api::{
     job::{DISCARD_JOB, REMOVE_JOB},
     result::MARK_FETCHED,
 };
+use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_protocol::{Reply, compute::Command};
-use pocketmesh_types::{JobId, JobSpec, TaskIndex};
+use pocketmesh_protocol::{FinalTask, Reply, compute::Command};
+use pocketmesh_types::{JobId, JobSpec, RangeSet, TaskIndex};
 use std::{
-    io::{self, Cursor, Read},
+    fmt::Display,
+    io::{self, BufRead, Cursor, Read},
+    ops::Range,
     sync::Arc,
 };
 
@@ -30,6 +33,7 @@ const STDERR_BYTES_MAX: u64 = 64 << 10;
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(DESCRIBE_TASK, server, describe);
     api.on(GET_TASK_STREAM, server, read);
+    api.on(GET_LOGS, server, logs);
     api.on(MARK_FETCHED, server, mark_fetched);
     api.on(REMOVE_JOB, server, remove);
     api.on(DISCARD_JOB, server, discard);
@@ -65,7 +69,8 @@ async fn read(
 ) -> Answer<Chunks> {
     let (spec, task) = task_of(server, id, index).await?;
     if stream != TaskStream::Input {
-        handing_out::task(server, id, task).await?;
+        let select = move |finals: &RangeSet| within(finals, task..task + 1);
+        handing_out::tasks(server, id, select).await?;
     }
     let store = server.store.clone();
     let results = server.results.filtered(ResultFilter::all());
@@ -89,14 +94,86 @@ async fn read(
     };
     // Opened here, so that missing bytes are a failure and not the end of the stream.
     let opened = spawn_blocking(open).await;
-    let opened = opened.map_err(Failure::internal)?.map_err(|error| {
-        let message = format!(
-            "the {} of task {index} is no longer here: {error}",
-            stream.name()
-        );
-        Failure::new(Code::NotFound, message)
-    })?;
+    let opened = opened.map_err(Failure::internal)?;
+    let opened = opened.map_err(|error| gone(stream, index, error))?;
     Ok(pieces(Box::new(move || Ok(opened))))
+}
+
+fn gone(stream: TaskStream, index: u64, error: impl Display) -> Failure {
+    let name = stream.name();
+    let message = format!("the {name} of task {index} is no longer here: {error}");
+    Failure::new(Code::NotFound, message)
+}
+
+async fn logs(server: &ControlServer, (id, range): (JobId, LogRange)) -> Answer<Chunks> {
+    let from = match range.from {
+        Some(from) => from,
+        None => server.summary(id).await?.first_index,
+    };
+    let (spec, first) = task_of(server, id, from).await?;
+    let select = move |finals: &RangeSet| {
+        let mut end = first.saturating_add(range.count.unwrap_or(TaskIndex::MAX));
+        if range.until_gap {
+            end = end.min(finals.first_gap(first));
+        }
+        within(finals, first..end)
+    };
+    let tasks = handing_out::tasks(server, id, select).await?;
+    let tasks = tasks.ok_or_else(|| Failure::no_job(&id))?;
+    let results = server.results.filtered(ResultFilter::finals(&tasks));
+    let ranges = Vec::from_iter(tasks.ranges());
+    let tasks = ranges.into_iter().flat_map(|(start, end)| start..end);
+    let store = server.store.clone();
+    let each = (tasks.zip(results.of_job(&id)))
+        .map(move |(task, result)| log_with_head(spec.index_of(task), result, &store));
+    Ok(pieces(Box::new(move || Ok(Box::new(chain(each))))))
+}
+
+fn within(tasks: &RangeSet, range: Range<TaskIndex>) -> RangeSet {
+    let cut = (tasks.ranges()).map(|(start, end)| (start.max(range.start), end.min(range.end)));
+    RangeSet::from_ranges(&Vec::from_iter(cut.filter(|(start, end)| start < end)))
+}
+
+/// A failure goes into the head, so that the reader gets its reason and the tasks before it.
+fn log_with_head(
+    index: u64,
+    result: io::Result<FinalTask>,
+    store: &Store,
+) -> io::Result<Box<dyn BufRead + Send>> {
+    let result = result.map_err(Failure::internal);
+    let log = result.and_then(|result| open_log(index, &result, store));
+    let (head, bytes) = log.unwrap_or_else(|error| {
+        let head = LogHead {
+            index,
+            error: Some(error),
+            ..LogHead::default()
+        };
+        (head, Box::new(io::empty()))
+    });
+    let mut line = serde_json::to_vec(&head)?;
+    line.push(b'\n');
+    Ok(Box::new(Cursor::new(line).chain(bytes)))
+}
+
+fn open_log(
+    index: u64,
+    result: &FinalTask,
+    store: &Store,
+) -> Answer<(LogHead, Box<dyn BufRead + Send>)> {
+    let stdout =
+        stdout_of(result, store).map_err(|error| gone(TaskStream::Stdout, index, error))?;
+    let stderr = stderr_end(result, store, STDERR_BYTES_MAX)
+        .map_err(|error| gone(TaskStream::Stderr, index, error))?;
+    let head = LogHead {
+        index,
+        stdout: match &result.stdout {
+            Some(bytes) => bytes.len() as u64,
+            None => result.outcome.map_or(0, |outcome| outcome.stdout.len),
+        },
+        stderr: stderr.len() as u64,
+        error: None,
+    };
+    Ok((head, Box::new(stdout.chain(Cursor::new(stderr)))))
 }
 
 pub(super) async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()> {

@@ -83,7 +83,7 @@ impl Caller {
         pass!(|id| Job(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
         pass!(|id| Job(*id) => why::EXPLAIN_JOB, story::GET_STORY);
         pass!(|input| Job(input.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
-        pass!(|input| Job(input.0) => job::STOP_JOB, task::DESCRIBE_TASK);
+        pass!(|input| Job(input.0) => job::STOP_JOB, task::DESCRIBE_TASK, task::GET_LOGS);
         pass!(|input| Job(input.0.0) => task::GET_TASK_STREAM);
         // No task runs here before its job is taken.
         api.route(quote::TRY_JOB, |_| std::future::ready(Ok(None)));

@@ -149,3 +149,24 @@ fn a_blob_goes_through_links_and_leaves_nothing_else() {
     assert!(root.path().join("link").is_symlink());
     assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 3);
 }
+
+#[test]
+fn hundreds_of_small_files_go_to_workers_and_come_back() {
+    let mesh = Testnet::start(3);
+    let folder = mesh.dir().join("in");
+    let out = mesh.dir().join("out");
+    fs::create_dir(&folder).unwrap();
+    // More than one batch, with an empty file and one that is too large for a batch.
+    let text = |number: usize| "word\n".repeat(if number == 7 { 60_000 } else { number });
+    for number in 0..300 {
+        fs::write(folder.join(number.to_string()), text(number)).unwrap();
+    }
+    let paths = String::from_iter((0..300).map(|number| format!(" /in/{number}")));
+    let line = format!("run builtin:filecopy --yes -i {{}} -o {{}} --{paths}");
+    let input = format!("{}:", folder.display());
+    mesh.ok(0, &typed(&line, &[&input, out.to_str().unwrap()]));
+    for number in 0..300 {
+        let copy = fs::read_to_string(out.join(format!("tasks/0/{number}"))).unwrap();
+        assert!(copy == text(number).to_uppercase(), "{number}");
+    }
+}

@@ -19,8 +19,8 @@ mod write_back;
 pub use buffers::Buffer;
 pub use exchange::{
     fetch::{
-        Connect, Fault, FetchError, Fetched, Options, Progress, Providers, Sharing, Wanted, fetch,
-        fetch_all, own_order, read,
+        Connect, Fault, FetchError, Fetched, Options, Progress, Providers, Sharing, Wanted,
+        ask_for_small, fetch, fetch_all, own_order, read,
     },
     line::Line,
     serve::{Content, ServeError, Served, serve},

@@ -33,8 +33,8 @@ use futures::{
 use parking_lot::Mutex;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{
-    FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
-    own_order, serve, store::Hold,
+    FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted,
+    ask_for_small, fetch, own_order, serve, store::Hold,
 };
 use pocketmesh_host::admission::{Admitted, Gate};
 use pocketmesh_io::{STALL_TIMEOUT, spawn, spawn_blocking};
@@ -402,6 +402,7 @@ impl Exchange {
         // thousands of files.
         let contents = own_order(tree.contents());
         let from = &from.for_bytes(tree.bytes());
+        self.ask_for_small(&contents, from).await;
         let at_once = if from.sharing.is_some() {
             SHARED_FILES_AT_ONCE
         } else {
@@ -412,6 +413,22 @@ impl Exchange {
             .buffer_unordered(at_once)
             .try_for_each(|()| future::ready(Ok(())))
             .await
+    }
+
+    /// Gets small files from the first holder in batches, which saves a round trip for each.
+    async fn ask_for_small(&self, contents: &[Output], from: &Holders) {
+        let me = self.network.peer_id();
+        let source = from.from.iter().copied().find(|&peer| peer != me);
+        let Some(source) = source.filter(|peer| !self.silent.lock().contains(peer)) else {
+            return;
+        };
+        for content in contents {
+            from.keep(content.id);
+        }
+        let sharing = from.sharing.clone();
+        let activity = from.flow.activity.clone();
+        let blobs = contents.to_vec();
+        ask_for_small(&self.store, &self.streams, blobs, source, sharing, activity).await;
     }
 
     /// Reads the tree of a stored list, and checks that its files fit into `files_max` bytes.

@@ -23,7 +23,7 @@ use crate::{
     store::PutError,
     tree::{self, GROUP_BYTES, PART_GROUPS},
 };
-pub use all::fetch_all;
+pub use all::{ask_for_small, fetch_all};
 use client::Subject;
 pub use fault::{Fault, FetchError};
 use futures::io::{AsyncRead, AsyncWrite};

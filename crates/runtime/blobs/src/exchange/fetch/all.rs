@@ -18,7 +18,7 @@ use crate::{
     tree,
 };
 use futures::{
-    FutureExt,
+    FutureExt, future,
     stream::{self, StreamExt, TryStreamExt},
 };
 use pocketmesh_io::Activity;
@@ -31,6 +31,8 @@ const AT_ONCE: usize = 4;
 /// The requests of a batch are written before any answer is read, so they must fit into the buffer
 /// of a stream.
 const BATCH_BLOBS_MAX: usize = 256;
+/// Fewer blobs arrive about as soon one by one, and so can come from any of their holders. *Guess*.
+const BATCH_BLOBS_MIN: usize = 16;
 /// The answers of a batch are in memory together.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 /// Picking a part takes time in proportion to the missing ones, so a blob comes in such ranges.
@@ -53,6 +55,7 @@ pub async fn fetch_all<C: Connect>(
         source,
         sharing,
         options,
+        activity: Activity::default(),
     };
     blobs.retain(|blob| store.reuse(blob.id).is_none());
     stream::iter(batches(own_order(blobs)))
@@ -60,6 +63,36 @@ pub async fn fetch_all<C: Connect>(
         .try_for_each_concurrent(AT_ONCE, |batch| fetcher.fetch_batch(batch))
         .boxed()
         .await
+}
+
+/// Asks once for those of these blobs that have a single part and that the store lacks. It stops at
+/// a batch that brings nothing, and judges nobody: the caller has to [`fetch`] what is missing then.
+pub async fn ask_for_small<C: Connect>(
+    store: &Store,
+    connect: &C,
+    mut blobs: Vec<Output>,
+    source: PeerId,
+    sharing: Option<Sharing>,
+    activity: Activity,
+) {
+    let fetcher = Fetcher {
+        store,
+        connect,
+        source,
+        sharing,
+        options: Options::default(),
+        activity,
+    };
+    blobs.retain(|blob| (1..=PART_BYTES).contains(&blob.len) && !store.contains(blob.id));
+    if blobs.len() < BATCH_BLOBS_MIN {
+        return;
+    }
+    stream::iter(batches(own_order(blobs)))
+        .map(|batch| fetcher.brings_any(batch))
+        .buffer_unordered(AT_ONCE)
+        .all(future::ready)
+        .boxed()
+        .await;
 }
 
 /// A blob of several parts is alone in its batch.
@@ -89,6 +122,8 @@ struct Fetcher<'a, C> {
     source: PeerId,
     sharing: Option<Sharing>,
     options: Options,
+    /// Counts the bytes of batches.
+    activity: Activity,
 }
 
 /// What one peer has answered to a batch.
@@ -114,6 +149,12 @@ impl<C: Connect> Fetcher<'_, C> {
             }
         }
         Ok(())
+    }
+
+    async fn brings_any(&self, blobs: Vec<Output>) -> bool {
+        let _expected = Vec::from_iter(blobs.iter().map(|&blob| self.store.await_blob(blob)));
+        let asked = self.ask_around(&blobs).await;
+        asked.is_ok() && blobs.iter().any(|blob| self.store.contains(blob.id))
     }
 
     async fn fetch_one(&self, blob: Output) -> Result<(), FetchError> {
@@ -196,12 +237,11 @@ impl<C: Connect> Fetcher<'_, C> {
     ) -> Result<(), Fault> {
         let opened = timeout(self.options.silence, self.connect.open(peer, false)).await;
         let stream = opened.map_err(|_| Fault::Unresponsive)?;
-        let activity = Activity::default();
         let subject = |blob: Output| Subject {
             id: blob.id,
             len: Some(blob.len),
             max_bytes: blob.len,
-            activity: activity.clone(),
+            activity: self.activity.clone(),
         };
         let mut client = Client::new(
             stream.map_err(Fault::Unreachable)?,

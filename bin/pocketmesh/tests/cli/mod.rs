@@ -25,15 +25,18 @@ mod jobs;
 mod joining;
 mod keeping;
 mod limits;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod many;
 mod merging;
 mod no_daemon;
 mod other_release;
+mod packs;
 mod repairs;
 mod restore;
 pub mod saved_text;
 pub mod scripts;
 mod splitting;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod unsealed;
+pub mod unsealed;
 mod usage;
 mod wrong_uses;

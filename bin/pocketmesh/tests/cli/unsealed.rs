@@ -19,7 +19,7 @@ fn unsealed(place: &Place, line: &str) -> String {
 }
 
 /// Builds the C file of this name, and returns the value for `LD_PRELOAD`.
-fn imitation(kernel: &str, place: &Place) -> String {
+pub fn imitation(kernel: &str, place: &Place) -> String {
     let library = place.path(&format!("{kernel}.so")).display().to_string();
     let source = format!("{}/tests/cli/{kernel}.c", env!("CARGO_MANIFEST_DIR"));
     let built = Command::new("cc")

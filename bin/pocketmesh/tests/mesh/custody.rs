@@ -3,8 +3,10 @@
 use super::{PRIMES, primes_expected, trap::Trap};
 use crate::program::{assert_contains, text_of, typed};
 use crate::rig::{Testnet, guest, report_in};
+use pocketmesh_api::blob::{GET_BLOB, GET_BLOBS};
 use pocketmesh_api::custody::{End, LIST_STEPS, SUBMIT_STEPS, SubmitSteps};
-use pocketmesh_api::{Client, InputFile, blob::GET_BLOB, job::DESCRIBE_JOB, status::GET_STATUS};
+use pocketmesh_api::task::{GET_LOGS, LogRange};
+use pocketmesh_api::{Client, InputFile, job::DESCRIBE_JOB, status::GET_STATUS};
 use pocketmesh_types::BlobId;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
@@ -237,9 +239,13 @@ fn a_guest_needs_both_consents_and_reaches_only_what_is_its_own() {
     let [owner, other] = [PHONE, LAPTOP].map(|peer| client_at_nas(&mesh, peer));
     let refusals = tokio::runtime::Runtime::new().unwrap().block_on(async {
         assert!(owner.call(GET_BLOB, blob).await.is_ok());
+        let all = LogRange::default();
+        assert!(owner.call(GET_LOGS, (&job, all)).await.is_ok());
         [
             (other.call(GET_BLOB, blob).await.err(), "blob"),
+            (other.call(GET_BLOBS, &vec![blob]).await.err(), "blob"),
             (other.call(DESCRIBE_JOB, &job).await.err(), "no job"),
+            (other.call(GET_LOGS, (&job, all)).await.err(), "no job"),
             (other.call(GET_STATUS, ()).await.err(), "no such request"),
         ]
     });

@@ -90,3 +90,35 @@ fn a_checkpoint_that_cannot_be_saved_is_reported_while_its_task_runs() {
         described["summary"]["warnings"][0]["code"] == "task_warns"
     });
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn the_ended_tasks_of_a_running_job_share_a_request_for_their_logs() {
+    use std::collections::BTreeSet;
+    let device = Device::allowed();
+    let script = "[ {index} != 20 ] || sleep 999; echo out; echo err >&2";
+    let line = "run --native --id-only --range 0..21 -- sh -c {}";
+    let job = device.ok(line, &[script]);
+    let job = job.trim();
+    poll(LIMIT, "all but one task have ended", || {
+        device.json("job list")[0]["done"] == 20
+    });
+    let library = crate::cli::unsealed::imitation("counting", &device.place);
+    let calls = device.place.path("calls");
+    let mut follow = device.command(&["job", "logs", "-f", job]);
+    follow.env("LD_PRELOAD", library).env("CALLS", &calls);
+    follow.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut follow = Killed(follow.spawn().expect("it runs"));
+    let mut stdout = BufReader::new(follow.0.stdout.take().expect("a pipe"));
+    let mut stderr = BufReader::new(follow.0.stderr.take().expect("a pipe"));
+    let streams: [&mut dyn BufRead; 2] = [&mut stdout, &mut stderr];
+    for (stream, word) in streams.into_iter().zip(["out", "err"]) {
+        let lines = stream.lines().map_while(Result::ok);
+        let shown = BTreeSet::from_iter(lines.filter(|line| line.contains('|')).take(20));
+        let expected = (0..20).map(|index| format!("{index}| {word}"));
+        assert_eq!(shown, expected.collect::<BTreeSet<_>>());
+    }
+    let requests = fs::read(calls).expect("counted").len();
+    device.ok("job stop {}", &[job]);
+    assert!(requests < 20, "{requests} requests");
+}

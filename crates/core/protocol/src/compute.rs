@@ -189,6 +189,7 @@ impl State {
             Timer::Flush(lease) => self.execution.flush(context, lease),
             Timer::Heartbeat => self.execution.heartbeat(context),
             Timer::Share => self.execution.start_runs(context),
+            Timer::Queue => self.jobs.on_queue_timer(context),
         }
     }
 

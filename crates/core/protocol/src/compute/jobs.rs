@@ -28,7 +28,7 @@ use crate::{
         Course, Effect, Executed, FinalTask, Gathered, LeaseEnded, NoOutcome, ReduceError, RunId,
         Submission, Timer,
         dispatch::leases::lease::Relation,
-        dispatch::native::queue,
+        dispatch::native::{line::Line, queue},
         job::{Job, view::JobView},
     },
     context::Context,
@@ -65,6 +65,8 @@ pub struct Jobs {
     releases: Releases,
     /// The tasks of our own jobs that run on this device.
     runs: BTreeMap<RunId, (JobId, TaskIndex)>,
+    /// The order in which native jobs get cores.
+    line: Line,
     /// When a timer may next make the queue look for free cores.
     dispatch_due: Instant,
 }
@@ -80,17 +82,32 @@ impl Jobs {
         self.table.get(id)
     }
 
+    /// The jobs that still have something to do or to wait for. The others may be thousands.
+    pub fn open(&self) -> impl Iterator<Item = JobView<'_>> {
+        self.table.open()
+    }
+
+    /// Those of them that are [engaged](JobView::is_engaged).
+    pub fn engaged(&self) -> impl Iterator<Item = JobView<'_>> {
+        self.table.engaged()
+    }
+
+    /// The order in which native jobs get cores.
+    pub fn line(&self) -> &Line {
+        &self.line
+    }
+
     /// The unfinished job to which a lease belongs.
     pub fn of_lease(&self, lease: &LeaseId) -> Option<JobView<'_>> {
-        self.table
-            .open()
-            .find(|job| job.leases().contains_key(lease))
+        // Most leases that anybody asks for are live.
+        let mut jobs = self.table.engaged().chain(self.table.open());
+        jobs.find(|job| job.leases().contains_key(lease))
     }
 
     /// The workers that hold a lease of a job.
     pub fn workers(&self) -> impl Iterator<Item = &PeerId> {
         self.table
-            .open()
+            .engaged()
             .flat_map(|job| job.roster().live())
             .map(|(_, granted)| &granted.lessee().worker)
     }
@@ -128,20 +145,20 @@ impl Jobs {
 
     /// The number of runs of our own jobs that are under way here.
     pub fn own_runs(&self) -> usize {
-        let queued: usize = self.table.open().map(|job| job.own_runs().queued()).sum();
+        let queued: usize = self.engaged().map(|job| job.own_runs().queued()).sum();
         self.runs.len().saturating_sub(queued) + self.reductions.runs().len()
     }
 
     /// The jobs of ours that wait for this output.
     pub fn awaiting(&self, item: Item) -> impl Iterator<Item = JobId> {
-        let open = self.table.open();
-        open.filter(move |job| job.outputs().awaits(&item))
+        self.engaged()
+            .filter(move |job| job.outputs().awaits(&item))
             .map(JobView::id)
     }
 
     /// Whether a native job waits for this list, as an output or as a checkpoint.
     pub fn awaits_folder(&self, item: &Item) -> bool {
-        let mut native = self.table.open().filter(|job| job.strategy().is_resumable);
+        let mut native = self.engaged().filter(|job| job.strategy().is_resumable);
         native.any(|job| {
             job.outputs().awaits(item) || job.checkpoints().awaited().any(|it| it == *item)
         })
@@ -150,7 +167,7 @@ impl Jobs {
     /// The outputs and checkpoints that are being fetched.
     pub fn awaited(&self) -> impl Iterator<Item = Item> {
         self.table
-            .open()
+            .engaged()
             .flat_map(|job| job.outputs().awaited().chain(job.checkpoints().awaited()))
     }
 
@@ -201,7 +218,7 @@ impl Jobs {
         self.table
             .with(&id, |job| self.decisions.store_finals(context, id, job));
         self.table
-            .change_open(context, |job, _| job.trust_reruns().make_way());
+            .change_engaged(context, |job, _| job.trust_reruns().make_way());
         self.reductions.insert(id, reduce);
         self.table.begin(context, id);
         self.after(context);
@@ -469,7 +486,8 @@ impl Jobs {
         lease: LeaseId,
         act: impl FnOnce(&mut Job, &mut Context),
     ) {
-        if let Some(id) = self.table.find(|job| job.roster().holds(&lease, &from)) {
+        let holder = self.engaged().find(|job| job.roster().holds(&lease, &from));
+        if let Some(id) = holder.map(JobView::id) {
             self.table.change(context, id, |job, context| {
                 job.on_heard(context, lease);
                 act(job, context);
@@ -502,7 +520,7 @@ impl Jobs {
     /// The fetch of an output has ended.
     pub fn on_fetched(&mut self, context: &mut Context, item: Item, found: bool) {
         self.table
-            .change_open(context, |job, context| job.on_output(context, item, found));
+            .change_engaged(context, |job, context| job.on_output(context, item, found));
         self.after(context);
     }
 
@@ -514,7 +532,7 @@ impl Jobs {
 
     /// A shortage on this device has delayed a fetch, which is about to fail.
     pub fn on_no_room(&mut self, context: &mut Context, item: &Item) {
-        self.table.change_open(context, |job, _| {
+        self.table.change_engaged(context, |job, _| {
             job.on_no_room(item);
             false
         });
@@ -553,7 +571,7 @@ impl Jobs {
 
     /// A peer may have acknowledged a payment. If it is a worker, that makes room for more tasks.
     pub fn on_payment(&mut self, context: &mut Context, from: PeerId) {
-        let leases = self.table.open();
+        let leases = self.table.engaged();
         let leases = leases.filter_map(|job| Some((job.id(), job.roster().lease_of(&from)?)));
         for (id, lease) in leases.collect::<Vec<_>>() {
             self.table.change(context, id, |job, context| {
@@ -605,6 +623,33 @@ impl Jobs {
         if !self.submissions.contains(job) {
             self.table.find_workers(context, job);
             self.after_timer(context);
+            self.share_timer(context, job);
+        }
+    }
+
+    /// Spares a job its frequent timers while it is one of many in the line. A native job hires
+    /// only through the queue, so they do no more than one look for all.
+    fn share_timer(&mut self, context: &mut Context, id: JobId) {
+        self.line.follow(&mut self.table);
+        if self.line.waiting() <= queue::OWN_TIMERS_MAX || !self.line.has(&id) {
+            return;
+        }
+        context.timers.cancel(Timer::OfferAgain(id));
+        let at = context.now + queue::SHARED_TIMER;
+        context.timers.set_sooner(Timer::Queue, at);
+        // It still looks for absent lenders, whenever the pause for one is over.
+        if let Some(at) = self.get(&id).and_then(|job| job.next_inquiry(context.now)) {
+            context.timers.set(Timer::Inquire(id), at);
+        }
+    }
+
+    /// The timer that waiting native jobs share has fired. It runs until none waits.
+    pub fn on_queue_timer(&mut self, context: &mut Context) {
+        self.after(context);
+        self.line.follow(&mut self.table);
+        if self.line.waiting() > 0 {
+            let at = context.now + queue::SHARED_TIMER;
+            context.timers.set(Timer::Queue, at);
         }
     }
 
@@ -622,11 +667,12 @@ impl Jobs {
             job.hire_directly(context);
         });
         self.after(context);
+        self.share_timer(context, id);
     }
 
     /// The driver has read the list of a job's files.
     pub fn on_large_file(&mut self, context: &mut Context, id: JobId, file: Option<BlobId>) {
-        if self.table.find(|job| job.id() == id).is_some() {
+        if self.table.is_open(&id) {
             self.table.with(&id, |job| job.hiring().on_large_file(file));
             self.on_offer_again(context, id);
         }
@@ -644,9 +690,8 @@ impl Jobs {
             job.hiring()
                 .on_file_reply(context.now, from, is_member, reply)
         };
-        if let Some(id) = self.table.find(|job| job.id() == reply.job)
-            && self.table.with(&id, take) == Some(true)
-        {
+        let id = reply.job;
+        if self.table.is_open(&id) && self.table.with(&id, take) == Some(true) {
             self.on_offer_again(context, id);
         }
     }
@@ -730,7 +775,7 @@ impl Jobs {
 
     /// Carries out what the changed jobs have decided. Called after every input.
     fn after(&mut self, context: &mut Context) {
-        queue::dispatch(context, &mut self.table, &self.submissions);
+        queue::dispatch(context, &mut self.table, &mut self.line, &self.submissions);
         self.carry_out_changed(context);
     }
 

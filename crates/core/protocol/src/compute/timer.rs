@@ -26,4 +26,6 @@ pub enum Timer {
     Heartbeat,
     /// Requesters share the slots, and another one's turn may have come.
     Share,
+    /// The queue looks for free cores, in the place of many waiting jobs.
+    Queue,
 }

@@ -126,6 +126,79 @@ fn small_tasks_do_not_keep_a_large_one_waiting_for_ever() {
     world.complete_right(owner, &large, seconds(2_410));
 }
 
+/// Submits so many jobs of one task, a millisecond apart.
+fn submit_many(world: &mut World, owner: PeerId, count: u64, options: JobOptions) -> Vec<JobId> {
+    Vec::from_iter((0..count).map(|number| {
+        world.run_for(millis(1));
+        let job = named(number, long(1, |_| {}));
+        world.submit_with(owner, &job, Inputs::None, None, options)
+    }))
+}
+
+/// How often the queue has read a job.
+fn visits(world: &World, owner: PeerId) -> u64 {
+    world.peer(owner).jobs().line().visits()
+}
+
+#[test]
+fn many_waiting_jobs_keep_their_order_and_none_is_read_more_often_than_one_of_few() {
+    let [few, many] = [50, 500].map(|count| {
+        let (mut world, owner, _) = lab(0);
+        allow(&mut world, owner, &[owner]);
+        world.set_speed(&[owner], seconds(1));
+        let jobs = submit_many(&mut world, owner, count, with_own_slot());
+        world.run_for(seconds(2 * count));
+        let closed = world.events_of(owner).filter_map(|event| match event {
+            Event::JobClosed { job, .. } => Some(*job),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(closed), jobs);
+        visits(&world, owner)
+    });
+    assert!(many <= 11 * few, "{few} and {many}");
+}
+
+#[test]
+fn free_cores_that_no_waiting_job_may_use_do_not_make_the_queue_read_them_all() {
+    let (mut world, owner, lenders) = lab(1);
+    allow(&mut world, owner, &[owner]);
+    let equipment = Equipment {
+        own: Resources {
+            cores: 8,
+            ..Resources::default()
+        },
+        ..Equipment::default()
+    };
+    world.tell(owner, Input::EquipmentChanged(equipment));
+    let elsewhere = JobOptions {
+        own_slots: 0,
+        ..with_own_slot()
+    };
+    submit_many(&mut world, owner, 100, elsewhere);
+    world.run_for(seconds(120));
+    assert_eq!(running(&world, lenders[0]), 2);
+    // Four looks a second, each at all jobs, would be 48,000.
+    let read = visits(&world, owner);
+    assert!(read < 4_800, "{read}");
+}
+
+#[test]
+fn many_waiting_jobs_go_on_after_a_restart() {
+    let (mut world, owner, _) = lab(0);
+    allow(&mut world, owner, &[owner]);
+    world.set_speed(&[owner], seconds(1));
+    let jobs = submit_many(&mut world, owner, 40, with_own_slot());
+    world.run_for(seconds(2));
+    // They wait for reports then, and only a timer ends that wait.
+    world.restart(owner, seconds(1));
+    world.run_for(seconds(2));
+    allow(&mut world, owner, &[owner]);
+    world.run_for(seconds(200));
+    for id in jobs {
+        assert_eq!(world.end_of(owner, id), Some(End::Complete));
+    }
+}
+
 #[test]
 fn a_device_that_fails_what_others_finish_fails_few_tasks_and_is_named() {
     // A shell that cannot find a command ends with 127, and a task beyond its loan with 122.

@@ -60,7 +60,7 @@ impl FolderStreams {
     /// Serves a stream in the background, or drops it if too many are open. The asker tries again.
     pub fn accept(&self, stream: Admitted, folders: Arc<Folders>, peer: &Peer) {
         let asker = stream.peer();
-        let jobs = peer.jobs().iter().filter(|job| has_lease(*job, asker));
+        let jobs = peer.jobs().engaged().filter(|job| has_lease(*job, asker));
         let sending = jobs.filter_map(|job| {
             let native = job
                 .spec()

@@ -29,7 +29,7 @@ use alloc::{
 };
 use core::ops::Range;
 use pocketmesh_types::{
-    ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
+    ClaimId, Credits, Fuel, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, RangeSet, TaskIndex,
     UnixTime, factors::Requirements, limits,
 };
 use pocketmesh_wire::message::Needs;
@@ -253,6 +253,11 @@ impl<'a> JobView<'a> {
         self.0.hiring.awaits_answer(worker, inquiry)
     }
 
+    /// When a trusted worker is next due to be asked, or looked for.
+    pub fn next_inquiry(self, now: Instant) -> Option<Instant> {
+        self.0.hiring.next_inquiry(now)
+    }
+
     pub fn checkpoints(self) -> &'a Checkpoints {
         &self.0.checkpoints
     }
@@ -299,6 +304,16 @@ impl<'a> JobView<'a> {
     /// Whether the job waits for bytes: inputs that are read, or outputs that are fetched.
     pub fn awaits_data(self) -> bool {
         self.0.parts.is_reading() || self.0.outputs.awaited().next().is_some()
+    }
+
+    /// Whether the job has a live lease, a run on this device or a fetch, or checks results after
+    /// its end. Most inputs concern only such jobs.
+    pub fn is_engaged(self) -> bool {
+        !self.0.roster.is_empty()
+            || !self.0.own_runs.is_idle()
+            || self.0.trust_samples.outlast_job()
+            || self.0.outputs.awaited().next().is_some()
+            || self.0.checkpoints.awaited().next().is_some()
     }
 
     /// Whether an auction is open.

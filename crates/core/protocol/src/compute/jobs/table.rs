@@ -8,20 +8,29 @@ use crate::{
     context::Context,
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
 use pocketmesh_types::{JobId, PeerId};
 
 /// The jobs of this peer, by id. It notes which of them an input has changed.
+///
+/// Thousands may wait, or be kept for display. So that an input need not read them all, the table
+/// lists those that matter. Every change to a job passes through it, so no list can fall behind.
 #[derive(Debug, Default)]
 pub struct Table {
-    jobs: BTreeMap<JobId, Job>,
+    /// Boxed, because a map moves its values, and reserves room for more.
+    jobs: BTreeMap<JobId, Box<Job>>,
     /// The jobs that still have something to do or to wait for. The others are kept only for
     /// display.
     open: BTreeSet<JobId>,
     /// Those of them that have changed, and whose decisions are not carried out yet.
     changed: BTreeSet<JobId>,
+    /// The open jobs that are [engaged](JobView::is_engaged).
+    engaged: BTreeSet<JobId>,
+    /// The native jobs that may have changed since their queue last looked.
+    touched: BTreeSet<JobId>,
     /// Workers whose claims were just refuted in one job. They lose their leases in all jobs.
     refuted: Vec<PeerId>,
     /// When the jobs may be offered.
@@ -33,17 +42,22 @@ pub struct Table {
 impl Table {
     /// All jobs, in the order of their ids.
     pub fn iter(&self) -> impl Iterator<Item = JobView<'_>> {
-        self.jobs.values().map(JobView::of)
+        self.jobs.values().map(|job| JobView::of(job))
     }
 
     /// The job with this id.
     pub fn get(&self, id: &JobId) -> Option<JobView<'_>> {
-        self.jobs.get(id).map(JobView::of)
+        self.jobs.get(id).map(|job| JobView::of(job))
     }
 
     /// The jobs that still have something to do or to wait for.
     pub fn open(&self) -> impl Iterator<Item = JobView<'_>> {
         self.open.iter().filter_map(|id| self.get(id))
+    }
+
+    /// Those of them that are [engaged](JobView::is_engaged).
+    pub fn engaged(&self) -> impl Iterator<Item = JobView<'_>> {
+        self.engaged.iter().filter_map(|id| self.get(id))
     }
 
     /// Whether a job still has something to do or to wait for.
@@ -58,7 +72,7 @@ impl Table {
 
     /// Adds a job. It does nothing before it [begins](Self::begin).
     pub fn insert(&mut self, job: Job) {
-        self.jobs.insert(JobView::of(&job).id(), job);
+        self.jobs.insert(JobView::of(&job).id(), Box::new(job));
     }
 
     /// Begins a job, or continues it after a restart.
@@ -82,14 +96,16 @@ impl Table {
     pub fn find_workers(&mut self, context: &mut Context, id: JobId) {
         if let Some(job) = self.jobs.get_mut(&id) {
             job.find_workers(context, &mut self.turns, &mut self.awards);
-            job.hand_over(&mut self.refuted, &mut self.awards);
         }
+        self.review(id);
         self.mark(id);
     }
 
     /// Nothing more can happen to a job.
     pub fn finish(&mut self, id: &JobId) {
+        self.review(*id);
         self.open.remove(id);
+        self.engaged.remove(id);
     }
 
     /// Forgets a job, if it has ended and is finished. Returns whether it did.
@@ -100,10 +116,34 @@ impl Table {
 
     /// Calls `act` with one job, and returns its result. The job does not count as changed.
     pub fn with<T>(&mut self, id: &JobId, act: impl FnOnce(&mut Job) -> T) -> Option<T> {
-        let job = self.jobs.get_mut(id)?;
-        let result = act(job);
-        job.hand_over(&mut self.refuted, &mut self.awards);
+        let result = act(self.jobs.get_mut(id)?);
+        self.review(*id);
         Some(result)
+    }
+
+    /// Takes what a job has for the others, and brings the lists up to date with it.
+    fn review(&mut self, id: JobId) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        job.hand_over(&mut self.refuted, &mut self.awards);
+        if !self.open.contains(&id) {
+            return;
+        }
+        let job = JobView::of(job);
+        if job.is_engaged() {
+            self.engaged.insert(id);
+        } else {
+            self.engaged.remove(&id);
+        }
+        if job.spec().is_native() {
+            self.touched.insert(id);
+        }
+    }
+
+    /// Returns the native jobs that may have changed since the last call.
+    pub fn take_touched(&mut self) -> BTreeSet<JobId> {
+        core::mem::take(&mut self.touched)
     }
 
     /// Notes that a job has changed.
@@ -128,14 +168,29 @@ impl Table {
     pub fn change_open(
         &mut self,
         context: &mut Context,
+        act: impl FnMut(&mut Job, &mut Context) -> bool,
+    ) {
+        self.change_each(context, self.open.iter().copied().collect(), act);
+    }
+
+    /// The same with every [engaged](JobView::is_engaged) job.
+    pub fn change_engaged(
+        &mut self,
+        context: &mut Context,
+        act: impl FnMut(&mut Job, &mut Context) -> bool,
+    ) {
+        self.change_each(context, self.engaged.iter().copied().collect(), act);
+    }
+
+    fn change_each(
+        &mut self,
+        context: &mut Context,
+        ids: Vec<JobId>,
         mut act: impl FnMut(&mut Job, &mut Context) -> bool,
     ) {
-        for id in &self.open {
-            if let Some(job) = self.jobs.get_mut(id) {
-                if act(job, context) {
-                    self.changed.insert(*id);
-                }
-                job.hand_over(&mut self.refuted, &mut self.awards);
+        for id in ids {
+            if self.with(&id, |job| act(job, context)) == Some(true) {
+                self.changed.insert(id);
             }
         }
     }

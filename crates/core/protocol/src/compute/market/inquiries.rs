@@ -39,6 +39,12 @@ impl Inquiries {
         Some(before)
     }
 
+    /// The next time at which a worker that was tried has its turn again.
+    pub fn next_turn(&self, now: Instant) -> Option<Instant> {
+        let turns = self.asked.values().map(|asked| asked.again);
+        turns.filter(|&again| again > now).min()
+    }
+
     /// A worker was asked, and should answer by this time.
     pub fn on_sent(&mut self, worker: PeerId, inquiry: OfferId, by: Instant) {
         let asked = self.asked.entry(worker).or_default();

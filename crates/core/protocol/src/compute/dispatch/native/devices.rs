@@ -6,7 +6,7 @@ use crate::{
     context::Context,
 };
 use alloc::{string::String, vec::Vec};
-use pocketmesh_types::{Native, PeerId, Resources};
+use pocketmesh_types::{Native, NativeNeeds, PeerId, Resources};
 use pocketmesh_wire::message::NativeTerms;
 
 /// A connected member or lender, as it has described itself.
@@ -76,6 +76,11 @@ impl Device {
             None => native.needs.slots_in(self.resources, &self.terms.labels),
             Some(_) => 0,
         }
+    }
+
+    /// Whether it has the resources and the labels for one such task.
+    pub fn meets(&self, needs: &NativeNeeds) -> bool {
+        needs.slots_in(self.resources, &self.terms.labels) > 0
     }
 
     /// The device as the holder of a lease.

@@ -1,10 +1,13 @@
 //! The one queue of all native jobs: the next task goes to any free core.
 //! specs/protocol/native.md §6.
 //!
-//! It keeps no state. What is in use follows from the jobs, so no path on which a task ends can
-//! forget to free its core.
+//! What is in use follows from the jobs, so no path on which a task ends can forget to free its
+//! core. Their order is kept in the [`Line`].
 
-use super::devices::Device;
+use super::{
+    devices::Device,
+    line::{Kind, Line},
+};
 use crate::{
     compute::{
         job::view::JobView,
@@ -12,12 +15,17 @@ use crate::{
     },
     context::Context,
 };
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::vec::Vec;
 use core::{cmp::Reverse, time::Duration};
-use pocketmesh_types::{Instant, JobId, Native, PeerId, Resources, UnixTime, limits};
+use pocketmesh_types::{JobId, PeerId, Resources, limits};
 
 /// The least time between two looks for which no message or run has given a reason.
 pub const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The most waiting jobs that each have a timer. More of them share one: together they would wake
+/// the peer all the time, and one look serves them all. *Guess*.
+pub const OWN_TIMERS_MAX: usize = 16;
+/// The period of the timer that they share, which is that of their own ones.
+pub const SHARED_TIMER: Duration = Duration::from_millis(250);
 /// A worker declines leases beyond its limit, which other requesters share.
 const LEASES_PER_DEVICE_MAX: usize = limits::LEASES_PER_WORKER_MAX - 4;
 
@@ -33,39 +41,31 @@ struct Room {
     is_reserved: bool,
 }
 
-/// A job's place in the line. One that holds fewer cores comes first, then the one that has waited
-/// longest, and then the older one. So neither a long job nor a stream of new ones starves the other.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
-    cores: usize,
-    waits_since: Instant,
-    submitted: UnixTime,
-    job: JobId,
-}
-
 /// Gives waiting tasks to free cores. The jobs that get some count as changed.
-pub fn dispatch(context: &mut Context, table: &mut Table, submissions: &Submissions) {
-    let mut line = BTreeSet::from_iter(native_jobs(table).filter_map(Place::of));
-    if line.is_empty() {
+pub fn dispatch(
+    context: &mut Context,
+    table: &mut Table,
+    line: &mut Line,
+    submissions: &Submissions,
+) {
+    line.follow(table);
+    if line.waiting() == 0 {
         return;
     }
-    let mut rooms = rooms(context, table);
-    let mut waiting = Vec::new();
-    while let Some(mut place) = line.pop_first() {
-        let id = place.job;
-        let Some(job) = table.get(&id) else { continue };
+    let mut rooms = rooms(context, table, line);
+    let mut waiting: Vec<(JobId, Vec<PeerId>)> = Vec::new();
+    while !is_stuck(line, &rooms) {
+        let Some(entry) = line.take_first() else {
+            // Tasks that wait at a worker would overtake those of any other job.
+            if let [(id, usable)] = &waiting[..] {
+                table.with(id, |job| job.queue_ahead(context, usable));
+            }
+            return;
+        };
+        let id = entry.job();
         let is_stored = !submissions.contains(id);
-        let is_full = rooms.iter().all(|room| room.free.cores == 0);
-        if is_full && !line.is_empty() && job.attempts().repeated().next().is_none() {
-            waiting.push((id, Vec::new()));
-            continue;
-        }
-        let usable = rooms.iter().filter(|room| room.suits(context, job));
-        let usable = Vec::from_iter(usable.map(|room| room.peer));
-        if table.with(&id, |job| job.end_attempts(&usable)) == Some(true) {
-            table.mark(id);
-        }
-        let most = if line.is_empty() { usize::MAX } else { 1 };
+        let usable = review(context, table, &rooms, id);
+        let most = if line.waiting() == 0 { usize::MAX } else { 1 };
         let mut open = rooms.iter_mut().filter(|room| usable.contains(&room.peer));
         let cores = open.find_map(|room| {
             // No other device may learn of a job that a restart would forget.
@@ -76,37 +76,49 @@ pub fn dispatch(context: &mut Context, table: &mut Table, submissions: &Submissi
             continue;
         };
         if let Some(cores) = cores {
-            place.cores += cores;
-            line.insert(place);
+            line.put_back(entry, cores);
         } else {
             reserve(&mut rooms, job, &usable);
             waiting.push((id, usable));
         }
     }
-    // Tasks that wait at a worker would overtake those of any other job.
-    if let [(id, usable)] = &waiting[..] {
-        table.with(id, |job| job.queue_ahead(context, usable));
+    for &id in line.repeating() {
+        review(context, table, &rooms, id);
     }
 }
 
-impl Place {
-    fn of((job, native): (JobView<'_>, &Native)) -> Option<Self> {
-        let elsewhere = job.live().map(|(_, granted)| granted.running().len());
-        let tasks = job.own_runs().taken() + elsewhere.sum::<usize>();
-        let each = usize::from(native.needs.cores());
-        (job.waiting_tasks() > 0).then(|| Self {
-            cores: tasks * each,
-            waits_since: job.attempts().last_turn(),
-            submitted: job.submitted_at(),
-            job: job.id(),
-        })
+/// Whether no job of the line can get a core, and at least two of them go on waiting. Only a job
+/// with a failed task can stop waiting without a core.
+fn is_stuck(line: &Line, rooms: &[Room]) -> bool {
+    let fits = |kind: &Kind| kind.waits && rooms.iter().any(|room| room.fits(kind));
+    line.waiting() >= line.repeating().len() + 2 && !line.kinds().any(fits)
+}
+
+/// Returns the devices that a job may use, and ends its tasks that none of them could try again.
+fn review(context: &Context, table: &mut Table, rooms: &[Room], id: JobId) -> Vec<PeerId> {
+    let Some(job) = table.get(&id) else {
+        return Vec::new();
+    };
+    let usable = rooms.iter().filter(|room| room.suits(context, job));
+    let usable = Vec::from_iter(usable.map(|room| room.peer));
+    if table.with(&id, |job| job.end_attempts(&usable)) == Some(true) {
+        table.mark(id);
     }
+    usable
 }
 
 impl Room {
     /// Whether a job's tasks may run here, now or when there is room.
     fn suits(&self, context: &Context, job: JobView<'_>) -> bool {
         job.may_use(context, self.device.as_ref())
+    }
+
+    /// Whether a task of this kind fits now. Its job may still have a reason not to use the device.
+    fn fits(&self, kind: &Kind) -> bool {
+        let needs = kind.needs();
+        let device = self.device.as_ref();
+        self.free.slots_for(needs.each(self.cards)) > 0
+            && device.map_or(kind.may_run_here, |device| device.meets(&needs))
     }
 
     fn each(&self, job: JobView<'_>) -> Resources {
@@ -154,16 +166,11 @@ fn reserve(rooms: &mut [Room], job: JobView<'_>, usable: &[PeerId]) {
     }
 }
 
-fn native_jobs(table: &Table) -> impl Iterator<Item = (JobView<'_>, &Native)> {
-    let jobs = table.open();
-    jobs.filter_map(|job| Some((job, job.spec().native.as_deref()?)))
-}
-
 /// This device, which needs no transfer, and then the others from the fastest to the slowest.
-fn rooms(context: &Context, table: &Table) -> Vec<Room> {
+fn rooms(context: &Context, table: &Table, line: &Line) -> Vec<Room> {
     let mut others = Device::others(context);
     others.sort_by_key(|device| Reverse(device.speed));
-    let here = (context.config.me, own_resources(context, table), None);
+    let here = (context.config.me, own_resources(context, line), None);
     let others = others.into_iter();
     let others = others.map(|device| (device.peer, device.resources, Some(device)));
     let rooms = [here].into_iter().chain(others);
@@ -175,7 +182,7 @@ fn rooms(context: &Context, table: &Table) -> Vec<Room> {
         leases: 0,
         is_reserved: false,
     }));
-    for (job, _) in native_jobs(table) {
+    for job in table.engaged().filter(|job| job.spec().is_native()) {
         let elsewhere = job.live().map(|(_, it)| (it.worker(), it.running().len()));
         for (peer, tasks) in elsewhere.chain([(context.config.me, job.own_runs().taken())]) {
             if let Some(room) = rooms.iter_mut().find(|room| room.peer == peer) {
@@ -188,11 +195,11 @@ fn rooms(context: &Context, table: &Table) -> Vec<Room> {
 }
 
 /// What our own tasks may take here. A job keeps the slots with which it was submitted.
-fn own_resources(context: &Context, table: &Table) -> Resources {
+fn own_resources(context: &Context, line: &Line) -> Resources {
     let mut own = context.capacity.equipment().own;
-    for (job, native) in native_jobs(table) {
-        let each = native.needs.each(own.gpus);
-        let slots = job.own_slots();
+    for kind in line.kinds() {
+        let each = kind.needs().each(own.gpus);
+        let slots = kind.own_slots;
         own.cores = own.cores.max(each.cores.saturating_mul(slots));
         own.memory = own.memory.max(each.memory.saturating_mul(slots.into()));
     }

@@ -9,7 +9,7 @@ use crate::{
     },
     context::Context,
 };
-use pocketmesh_types::{JobId, JobSpec, OfferId, PeerId, factors::Requirements};
+use pocketmesh_types::{Instant, JobId, JobSpec, OfferId, PeerId, factors::Requirements};
 
 /// The state that only [`Hiring`](super::Hiring) can change. The job and its other parts read it.
 #[derive(Debug)]
@@ -73,6 +73,11 @@ impl State {
     pub fn awaits_mesh(&self, context: &Context) -> bool {
         context.admission.lacks_mesh
             && !(self.is_left_to_others || self.fleet_only || self.trust.only)
+    }
+
+    /// When a trusted worker is next due to be asked, or looked for.
+    pub fn next_inquiry(&self, now: Instant) -> Option<Instant> {
+        self.inquiries.next_turn(now)
     }
 
     /// Whether only trusted workers are hired, and whether they are checked.

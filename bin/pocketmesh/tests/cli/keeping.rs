@@ -53,7 +53,7 @@ pub fn cause_checkpoint(place: &Place) -> String {
 
 /// Submits a job that nobody takes. While it waits, the daemon looks at its folder every two
 /// seconds.
-fn keep_busy(place: &Place) -> String {
+pub fn keep_busy(place: &Place) -> String {
     submit(place, "--mesh --deadline 1h -- 0")
 }
 

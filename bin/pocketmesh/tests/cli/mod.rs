@@ -18,6 +18,7 @@ mod exec;
 mod files;
 mod folder;
 mod guesses;
+mod history;
 mod identity;
 mod input;
 mod interrupted;

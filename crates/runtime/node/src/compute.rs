@@ -385,7 +385,7 @@ impl Compute {
         self.review_blobs(peer);
         self.belongings
             .review(peer, grants, self.runs.native().runner());
-        let lists = sent::lists_of(peer.jobs().iter().filter(|job| !job.is_over()));
+        let lists = sent::lists_of(peer.jobs().open().filter(|job| !job.is_over()));
         let folders = Arc::clone(self.native().runner().folders());
         spawn_blocking(move || {
             let tidied = folders.keep_lists(&lists);

@@ -7,6 +7,7 @@ pub mod recover;
 pub mod retention;
 pub mod set_aside;
 pub mod upgrade;
+mod usage;
 
 use crate::{
     compute::{results::Results, story::Note},
@@ -203,7 +204,7 @@ impl Disk {
     }
 
     /// Whether the next round should not wait for its usual time.
-    pub fn needs_chores(&self, peer: &Peer) -> bool {
+    pub fn needs_chores(&mut self, peer: &Peer) -> bool {
         self.space.is_crowded() || self.housekeeper.is_needed(peer)
     }
 

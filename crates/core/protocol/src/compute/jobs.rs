@@ -69,6 +69,7 @@ pub struct Jobs {
     line: Line,
     /// When a timer may next make the queue look for free cores.
     dispatch_due: Instant,
+    revision: u64,
 }
 
 impl Jobs {
@@ -90,6 +91,12 @@ impl Jobs {
     /// Those of them that are [engaged](JobView::is_engaged).
     pub fn engaged(&self) -> impl Iterator<Item = JobView<'_>> {
         self.table.engaged()
+    }
+
+    /// A number that grows with each record. While it stays the same, no job and no reduction has
+    /// ended, and no job was released or forgotten.
+    pub fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The order in which native jobs get cores.
@@ -334,6 +341,7 @@ impl Jobs {
 
     /// A record is on disk. The machine that has stored it may rely on it now.
     pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
+        self.revision += 1;
         if let Some(submitted) = self.submissions.on_stored(record) {
             self.on_submitted(context, submitted);
         }

@@ -234,6 +234,7 @@ impl Attempts {
         if let Err(error) = AttemptFile::of(&self.results, job).append(attempt) {
             tracing::warn!(%error, "failed to record an attempt at a task");
         }
+        self.results.on_written(job);
     }
 }
 

@@ -127,7 +127,7 @@ impl DirectRunner {
     /// The running jobs that have this file.
     async fn jobs_with(&self, file: BlobId) -> Answer<Vec<JobId>> {
         let running = |view: View<'_>| {
-            let jobs = view.peer.jobs().iter().filter(|job| job.is_running());
+            let jobs = view.peer.jobs().open().filter(|job| job.is_running());
             Vec::from_iter(jobs.map(|job| (job.id(), job.spec().files)))
         };
         let jobs = self.event_loop.ask(running).await?;

@@ -26,7 +26,7 @@ use pocketmesh_wire::cbor;
 use retractions::{HANDED_OUT, RETRACTED, Retractions};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, VecDeque, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
     fs,
     io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom},
     ops::Range,
@@ -44,6 +44,8 @@ pub struct Results {
     unwritten: Arc<Mutex<BTreeMap<JobId, VecDeque<Batch>>>>,
     /// The open files of jobs that have added results lately.
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
+    /// The jobs whose folders have changed since their space was counted.
+    written: Arc<Mutex<BTreeSet<JobId>>>,
     losses: Losses,
     retractions: Retractions,
     inheritances: Inheritances,
@@ -142,6 +144,7 @@ impl Results {
             folder,
             unwritten: Arc::default(),
             writers: Arc::default(),
+            written: Arc::default(),
             losses: Losses::default(),
             is_for_downloads: false,
         }
@@ -196,6 +199,17 @@ impl Results {
         self.folder.join(job.to_string())
     }
 
+    /// Call this after a change to the folder of a job, so that the quota counts it soon.
+    pub fn on_written(&self, job: &JobId) {
+        self.written.lock().insert(*job);
+    }
+
+    /// Returns the folders that have changed since the last call.
+    pub fn take_written(&self) -> Vec<PathBuf> {
+        let jobs = std::mem::take(&mut *self.written.lock());
+        jobs.iter().map(|job| self.folder_of(job)).collect()
+    }
+
     /// Adds results, or replaces them. If they cannot be written, readers find them in memory, and
     /// the job's next results or its [`sync`](Self::sync) try again.
     pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
@@ -239,7 +253,9 @@ impl Results {
             Entry::Occupied(open) => open.into_mut(),
             Entry::Vacant(free) => free.insert(Batches::create(&self.folder_of(job))?),
         };
-        writer.append(batch.tasks.clone(), &batch.bytes)
+        writer.append(batch.tasks.clone(), &batch.bytes)?;
+        self.on_written(job);
+        Ok(())
     }
 
     /// Opens the files of a job for reading. `None` if it has none.
@@ -350,6 +366,7 @@ impl Results {
         let folder = self.folder_of(job);
         fs::create_dir_all(&folder)?;
         atomic_file::replace(&folder.join(name), bytes, Access::Owner)?;
+        self.on_written(job);
         self.folder
             .ancestors()
             .take(2)
@@ -389,6 +406,7 @@ impl Results {
         if let Err(error) = written {
             tracing::warn!(%error, "failed to write `{name}` in {}", folder.display());
         }
+        self.on_written(job);
     }
 
     /// Removes everything about a job. Its folder stays if it has files of somebody else.
@@ -399,7 +417,9 @@ impl Results {
         for name in NOTES.into_iter().chain([RELEASED]) {
             unless_absent(fs::remove_file(folder.join(name)))?;
         }
-        match fs::remove_dir(folder) {
+        let removed = fs::remove_dir(folder);
+        self.on_written(job);
+        match removed {
             Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
             removed => unless_absent(removed),
         }
@@ -409,7 +429,11 @@ impl Results {
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
         self.close(job);
         let folder = self.folder_of(job);
-        (CONTENTS.iter()).try_for_each(|name| unless_absent(fs::remove_file(folder.join(name))))
+        for name in CONTENTS {
+            unless_absent(fs::remove_file(folder.join(name)))?;
+        }
+        self.on_written(job);
+        Ok(())
     }
 
     /// Drops what is in memory of a job.

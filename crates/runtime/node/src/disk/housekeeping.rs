@@ -1,22 +1,21 @@
 //! Chores on the data folder that are too slow for the event loop. specs/protocol/housekeeping.md.
 
-use super::retention;
+use super::{retention, usage::Usage};
 use crate::{compute::results::Results, credit::receipts};
 use futures::FutureExt;
-use pocketmesh_home::{
-    Home,
-    layout::{Entry, Quota},
-};
+use parking_lot::Mutex;
+use pocketmesh_home::{Home, layout::Entry};
 use pocketmesh_io::{Spawned, spawn_blocking};
-use pocketmesh_protocol::Peer;
+use pocketmesh_protocol::{
+    Peer,
+    compute::{
+        job::view::JobView,
+        jobs::{Jobs, recovery::is_compactable},
+    },
+};
 use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{JobId, RangeSet, limits};
-use std::{
-    collections::BTreeSet,
-    fs,
-    os::unix::fs::MetadataExt,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
 /// default holds more than a million payments.
@@ -30,10 +29,15 @@ const LARGE_JOB_PARTS: u64 = 4;
 /// Runs one round of chores at a time, on another thread.
 #[derive(Debug)]
 pub struct Housekeeper {
-    entries: &'static [Entry],
+    /// Only the running round locks it.
+    usage: Arc<Mutex<Usage>>,
     running: Option<Spawned<Round>>,
     /// Jobs whose results a round was asked to sync. If that failed, only a restart can mend them.
     tried: BTreeSet<JobId>,
+    /// The other jobs that have ended, and are not compacted. Each is tried once it is paid.
+    untried: BTreeSet<JobId>,
+    /// The revision of the jobs from which these follow.
+    revision: Option<u64>,
 }
 
 /// What one round has done.
@@ -51,19 +55,31 @@ impl Housekeeper {
     /// `entries` are all that the data folder may have.
     pub fn new(entries: &'static [Entry]) -> Self {
         Self {
-            entries,
+            usage: Arc::new(Mutex::new(Usage::new(entries))),
             running: None,
             tried: BTreeSet::new(),
+            untried: BTreeSet::new(),
+            revision: None,
         }
     }
 
     /// Whether a round should not wait for its usual time, because jobs write or have ended.
-    pub fn is_needed(&self, peer: &Peer) -> bool {
+    pub fn is_needed(&mut self, peer: &Peer) -> bool {
         let jobs = peer.jobs();
-        jobs.iter().any(|job| job.is_running())
-            || jobs
-                .compactable(peer.settlement())
-                .any(|job| !self.tried.contains(&job.id()))
+        self.follow(jobs);
+        let is_paid = |job: &JobId| peer.settlement().is_settled(job);
+        jobs.open().any(JobView::is_running) || self.untried.iter().any(is_paid)
+    }
+
+    /// Finds the jobs that have ended. An idle daemon reads none.
+    fn follow(&mut self, jobs: &Jobs) {
+        if self.revision.replace(jobs.revision()) == Some(jobs.revision()) {
+            return;
+        }
+        self.tried.retain(|job| jobs.get(job).is_some());
+        let ended = jobs.iter().filter(|it| it.is_over() && !it.is_compacted());
+        let ended = ended.map(JobView::id);
+        self.untried = ended.filter(|job| !self.tried.contains(job)).collect();
     }
 
     /// Begins a round, unless the last one has not been taken yet.
@@ -72,20 +88,28 @@ impl Housekeeper {
             return;
         }
         let jobs = peer.jobs();
-        self.tried.retain(|job| jobs.get(job).is_some());
-        let ended = jobs
-            .compactable(peer.settlement())
+        self.follow(jobs);
+        let ended = self
+            .untried
+            .extract_if(.., |job| peer.settlement().is_settled(job))
+            .filter_map(|job| jobs.get(&job))
             .filter(|job| self.tried.insert(job.id()))
             .filter(|job| !jobs.releases().is_removed(&job.id()))
             .map(|job| (job.id(), job.finals().clone()))
             .collect();
         let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };
         let archive_max = floor.max(home.config().storage.quota.0 / ARCHIVE_PARTS);
-        let entries = self.entries;
+        let usage = Arc::clone(&self.usage);
         let home = home.clone();
         let results = results.clone();
         self.running = Some(spawn_blocking(move || {
-            round(&home, entries, &results, ended, archive_max)
+            let synced = sync_and_trim(&home, &results, ended, archive_max);
+            let written = results.take_written();
+            Round {
+                synced,
+                records_bytes: usage.lock().count(home.dir(), written, is_crowded),
+                documents: retention::documents(&home),
+            }
         }));
     }
 
@@ -101,8 +125,9 @@ impl Housekeeper {
 /// be synced before they are compacted.
 pub fn removed(peer: &Peer) -> Vec<(JobId, u64)> {
     let jobs = peer.jobs();
-    jobs.compactable(peer.settlement())
-        .filter(|job| jobs.releases().is_removed(&job.id()))
+    (jobs.releases().removed())
+        .filter_map(|job| jobs.get(&job))
+        .filter(|&job| is_compactable(job, peer.settlement()))
         .map(|job| {
             (
                 job.id(),
@@ -115,20 +140,19 @@ pub fn removed(peer: &Peer) -> Vec<(JobId, u64)> {
 /// The removed jobs that nothing needs any more: they are paid, and their results are gone.
 pub fn forgettable(peer: &Peer, results: &Results) -> Vec<JobId> {
     let jobs = peer.jobs();
-    let compacted = jobs.iter().filter(|job| job.is_compacted());
-    (compacted.map(|job| job.id()))
-        .filter(|job| jobs.releases().is_removed(job) && peer.settlement().is_settled(job))
-        .filter(|job| !results.has_files(job))
+    (jobs.releases().removed())
+        .filter(|job| jobs.get(job).is_some_and(JobView::is_compacted))
+        .filter(|job| peer.settlement().is_settled(job) && !results.has_files(job))
         .collect()
 }
 
-fn round(
+/// Returns the jobs whose results are synced, and their size in bytes.
+fn sync_and_trim(
     home: &Home,
-    entries: &[Entry],
     results: &Results,
     ended: Vec<(JobId, RangeSet)>,
     archive_max: u64,
-) -> Round {
+) -> Vec<(JobId, u64)> {
     let mut synced = Vec::new();
     for (job, finals) in ended {
         match results.sync(&job, &finals) {
@@ -146,35 +170,9 @@ fn round(
     if let Err(error) = retention::trim_history(home, archive_max) {
         tracing::warn!(%error, "failed to remove old segments of the journal");
     }
-    Round {
-        synced,
-        records_bytes: shared_space(home.dir(), entries),
-        documents: retention::documents(home),
-    }
+    synced
 }
 
 fn save_receipts(home: &Home, results: &Results, job: JobId) -> Result<(), BoxError> {
     Ok(results.save_receipts(&job, &receipts::gather(home, job)?)?)
-}
-
-/// The bytes of all that has no limit of its own. That includes files which no entry declares.
-fn shared_space(dir: &Path, entries: &[Entry]) -> u64 {
-    let exempt = entries.iter().filter(|entry| entry.quota != Quota::Shared);
-    space_of(
-        dir,
-        &Vec::from_iter(exempt.flat_map(|entry| entry.find(dir))),
-    )
-}
-
-/// The bytes that a folder takes on the disk, as `du` counts them. Files may vanish meanwhile.
-fn space_of(folder: &Path, except: &[PathBuf]) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let sizes = entries
-        .filter(|entry| !except.contains(&entry.path()))
-        .filter_map(|entry| {
-            let metadata = entry.metadata().ok()?;
-            let inside = metadata.is_dir().then(|| space_of(&entry.path(), except));
-            Some(metadata.blocks() * 512 + inside.unwrap_or(0))
-        });
-    sizes.sum()
 }

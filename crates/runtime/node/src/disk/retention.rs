@@ -76,23 +76,29 @@ pub struct Stock<'a> {
 
 /// The items that go now. Only their age can remove those that nobody has fetched.
 pub fn due(ages: &mut Ages, now: Instant, stock: Stock<'_>, storage: &Storage) -> Vec<(Item, Why)> {
-    let documents = stock.documents.into_iter().map(Item::Document);
-    let items: BTreeSet<Item> = finished(stock.jobs).chain(documents).collect();
-    ages.look(now, &items);
+    let jobs = stock.jobs;
+    ages.look(now, jobs.revision(), stock.documents, || {
+        finished(jobs).collect()
+    });
+    // Unfetched jobs come first, and may be many. They are read only if one can be due.
+    let first = if ages.oldest() >= storage.keep_results.0 {
+        Item::Unfetched(JobId::default())
+    } else {
+        Item::Fetched(JobId::default())
+    };
     let mut due = Vec::new();
     let mut fetched = Vec::new();
-    for item in items {
-        let age = ages.of(&item);
-        match item {
+    for (item, age) in ages.starting_at(first) {
+        match *item {
             Item::Fetched(_) if age >= storage.keep_fetched.0 => {
-                due.push((item, Why::FetchedLongAgo));
+                due.push((item.clone(), Why::FetchedLongAgo));
             }
             Item::Fetched(job) => {
                 // The wall clock only orders jobs that were fetched between the same two looks.
-                let at = stock.jobs.releases().get(&job).map(|release| release.at);
+                let at = jobs.releases().get(&job).map(|release| release.at);
                 fetched.push((Reverse(age), at, job));
             }
-            _ if age >= storage.keep_results.0 => due.push((item, Why::Old)),
+            _ if age >= storage.keep_results.0 => due.push((item.clone(), Why::Old)),
             _ => {}
         }
     }

@@ -30,7 +30,7 @@ impl Driver {
         self.tell(self.compute.processor_time()).await;
         let mut reports = self.mesh.report_transfers(self.peer.partners());
         if !reports.is_empty() {
-            reports.extend(self.peer.jobs().iter().filter_map(|job| {
+            reports.extend(self.peer.jobs().open().filter_map(|job| {
                 let flows = self.services.blobs.flows.of(&job.id())?;
                 job_transfer::report(self.network(), job, &flows)
             }));

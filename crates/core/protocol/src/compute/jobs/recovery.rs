@@ -20,6 +20,7 @@ use pocketmesh_wire::envelope;
 impl Jobs {
     /// Replays a record from before the restart. Nothing is sent yet.
     pub fn restore(&mut self, context: &mut Context, record: Record) {
+        self.revision += 1;
         let job = match &record {
             Record::Submitted {
                 job,
@@ -189,12 +190,8 @@ impl Jobs {
         })
     }
 
-    /// The jobs whose results are in the journal, although they have ended and are paid.
-    pub fn compactable(&self, credit: &settlement::State) -> impl Iterator<Item = JobView<'_>> {
-        self.iter().filter(|&job| is_compactable(job, credit))
-    }
-
-    /// The driver keeps the results of such a job. specs/protocol/housekeeping.md §2.
+    /// The driver keeps the results of a job that [is compactable](is_compactable).
+    /// specs/protocol/housekeeping.md §2.
     pub fn compact(&mut self, context: &mut Context, id: JobId, bytes: u64) {
         let job = self.get(&id);
         let Some(job) = job.filter(|&job| is_compactable(job, &context.settlement)) else {
@@ -225,6 +222,7 @@ impl Jobs {
         if is_merged_lost && let Some(reduction) = self.reductions.get_mut(&id) {
             let lost = ReduceError::Failed("the disk has lost its output".into());
             reduction.end(Err(lost));
+            self.revision += 1;
         }
     }
 
@@ -232,6 +230,7 @@ impl Jobs {
     pub fn forget(&mut self, id: &JobId) -> bool {
         let is_forgotten = self.table.remove(id);
         if is_forgotten {
+            self.revision += 1;
             self.reductions.remove(id);
             self.releases.remove(id);
         }
@@ -239,7 +238,8 @@ impl Jobs {
     }
 }
 
-fn is_compactable(job: JobView<'_>, credit: &settlement::State) -> bool {
+/// Whether a job's results are in the journal, although it has ended and is paid.
+pub fn is_compactable(job: JobView<'_>, credit: &settlement::State) -> bool {
     job.is_over() && !job.is_compacted() && credit.is_settled(&job.id())
 }
 

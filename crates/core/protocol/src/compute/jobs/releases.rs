@@ -31,6 +31,12 @@ impl Releases {
         self.stored.len()
     }
 
+    /// The jobs that the owner has removed, and that are not forgotten yet.
+    pub fn removed(&self) -> impl Iterator<Item = JobId> {
+        let stored = self.stored.iter();
+        stored.filter_map(|(&job, release)| release.is_removed.then_some(job))
+    }
+
     /// Whether the owner has removed a job. It is known until it is paid, but is not shown.
     pub fn is_removed(&self, job: &JobId) -> bool {
         self.get(job).is_some_and(|release| release.is_removed)

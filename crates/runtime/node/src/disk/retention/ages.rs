@@ -31,6 +31,10 @@ pub struct Ages {
     looked: Instant,
     /// The running time at which each item was first seen.
     since: BTreeMap<Item, Instant>,
+    /// The earliest of these times.
+    earliest: Option<Instant>,
+    /// The revision of the jobs, and the documents, from which the items were last listed.
+    listed: Option<(u64, Vec<String>)>,
 }
 
 impl Ages {
@@ -51,31 +55,56 @@ impl Ages {
             saved: clock,
             looked: Instant::default(),
             since,
+            earliest: None,
+            listed: None,
         }
     }
 
-    /// Lets time pass. `items` are all that are kept now; the age of a new one is zero.
-    pub fn look(&mut self, now: Instant, items: &BTreeSet<Item>) {
+    /// Lets time pass. `jobs` lists those that are kept now, and is called only if their
+    /// `revision` or the `documents` have changed. The age of a new item is zero.
+    pub fn look(
+        &mut self,
+        now: Instant,
+        revision: u64,
+        documents: Vec<String>,
+        jobs: impl FnOnce() -> BTreeSet<Item>,
+    ) {
         self.clock = self.clock + now.since(self.looked).min(STEP_MAX);
         self.looked = now;
-        for (gone, _) in self.since.extract_if(.., |item, _| !items.contains(item)) {
-            self.tree.remove(&cbor::encode(&gone)).unwrap_or_else(log);
+        let listed = (revision, documents);
+        if self.listed.as_ref() != Some(&listed) {
+            let mut items = jobs();
+            items.extend(listed.1.iter().cloned().map(Item::Document));
+            self.keep_only(items);
+            self.listed = Some(listed);
         }
-        for item in items {
-            if !self.since.contains_key(item) {
-                self.since.insert(item.clone(), self.clock);
-                self.write(&cbor::encode(item));
-            }
-        }
-        if !items.is_empty() && self.clock.since(self.saved) >= SAVE_EVERY {
+        if !self.since.is_empty() && self.clock.since(self.saved) >= SAVE_EVERY {
             self.save();
         }
     }
 
-    /// The age of an item at the last look.
-    pub fn of(&self, item: &Item) -> Duration {
-        let since = self.since.get(item);
-        since.map_or(Duration::ZERO, |&since| self.clock.since(since))
+    fn keep_only(&mut self, items: BTreeSet<Item>) {
+        for (gone, _) in self.since.extract_if(.., |item, _| !items.contains(item)) {
+            self.tree.remove(&cbor::encode(&gone)).unwrap_or_else(log);
+        }
+        for item in items {
+            if !self.since.contains_key(&item) {
+                self.write(&cbor::encode(&item));
+                self.since.insert(item, self.clock);
+            }
+        }
+        self.earliest = self.since.values().min().copied();
+    }
+
+    /// The age of the oldest item at the last look.
+    pub fn oldest(&self) -> Duration {
+        (self.earliest).map_or(Duration::ZERO, |since| self.clock.since(since))
+    }
+
+    /// The items from `first` on, in their order, with their ages at the last look.
+    pub fn starting_at(&self, first: Item) -> impl Iterator<Item = (&Item, Duration)> {
+        let items = self.since.range(first..);
+        items.map(|(item, &since)| (item, self.clock.since(since)))
     }
 
     /// Saves the running time.

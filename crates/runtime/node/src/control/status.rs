@@ -1,7 +1,8 @@
 //! The requests that describe the whole daemon, and stop it.
 
-use super::{damage, jobs, server::ControlServer};
+use super::{damage, server::ControlServer};
 use crate::{
+    compute::pins,
     driver::{Driver, Request},
     views::{detail, earnings, health, members, reasons::debt, trust, why::earning},
 };
@@ -11,10 +12,10 @@ use pocketmesh_api::{
     earnings::Engagement,
     status::{GET_STATUS, STOP_DAEMON, ServiceProblem},
 };
-use pocketmesh_host::answers::stopping;
+use pocketmesh_host::answers::{on_disk, stopping};
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::text::count;
-use std::sync::Arc;
+use std::{collections::BinaryHeap, iter, sync::Arc};
 
 /// How many jobs the status names as the largest.
 const LARGEST_JOBS: usize = 5;
@@ -49,19 +50,31 @@ async fn stop(server: &ControlServer, (): ()) -> Answer<()> {
 
 /// The space that blobs take, and the jobs that keep most of it.
 async fn storage(server: &ControlServer) -> Answer<Storage> {
-    let mut jobs: Vec<JobSpace> = jobs::list(server, ())
-        .await?
-        .into_iter()
-        .filter_map(|job| {
-            Some(JobSpace {
-                job: job.id,
-                name: job.name,
-                bytes: job.disk.filter(|&bytes| bytes > 0)?,
-            })
-        })
-        .collect();
-    jobs.sort_by_key(|job| std::cmp::Reverse(job.bytes));
-    jobs.truncate(LARGEST_JOBS);
+    let shown = |driver: &Driver| {
+        let jobs = driver.peer().jobs();
+        let shown = jobs
+            .iter()
+            .filter(|job| !jobs.releases().is_removed(&job.id()));
+        Vec::from_iter(shown.map(|job| (job.submitted_at(), job.id())))
+    };
+    let shown = server.with_driver(shown).await?;
+    let store = server.store.clone();
+    let largest = on_disk(move || {
+        let sizes = shown.into_iter().filter_map(|(submitted, id)| {
+            let bytes = store.pinned_bytes(&pins::owners_of(&id));
+            (bytes > 0).then_some((bytes, submitted, id))
+        });
+        BinaryHeap::from_iter(sizes)
+    });
+    let mut largest = largest.await?;
+    let name = move |driver: &Driver| {
+        let largest = iter::from_fn(|| largest.pop()).take(LARGEST_JOBS);
+        Vec::from_iter(largest.filter_map(|(bytes, _, job)| {
+            let name = driver.peer().jobs().get(&job)?.spec().name.clone();
+            Some(JobSpace { job, name, bytes })
+        }))
+    };
+    let jobs = server.with_driver(name).await?;
     let usage = server.store.usage();
     Ok(Storage {
         used: usage.used_bytes,

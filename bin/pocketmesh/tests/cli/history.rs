@@ -2,7 +2,7 @@
 
 use super::keeping::{finish, keep_busy};
 use crate::lone::LoneDaemon;
-use crate::program::Place;
+use crate::program::{Place, list, names};
 use crate::rig::{LIMIT, poll};
 use std::fs;
 
@@ -80,4 +80,32 @@ fn files_that_others_add_to_the_results_or_remove_are_counted_in_time() {
     poll(LIMIT, "the file counts", || counted(&place) >= 20 * MIB);
     fs::remove_file(place.home().join("results/0")).expect("removed");
     poll(LIMIT, "it is gone", || counted(&place) < 20 * MIB);
+}
+
+#[test]
+fn a_start_writes_nothing_for_finished_jobs() {
+    let place = Place::new();
+    let daemon = LoneDaemon::start(&place);
+    let ids = [1, 2, 3].map(|index| finish(&place, &format!("--range 0..3 -- {index} 3000")));
+    let [unfetched, fetched, removed] = &ids;
+    let output = place.ok(&["job", "get", fetched]);
+    place.ok(&["job", "rm", removed]);
+    let results = place.home().join("results");
+    poll(LIMIT, "the results are removed", || {
+        names(&results.join(removed)).is_empty()
+    });
+    drop(daemon);
+
+    // A file that is written again, even for a moment, changes the time of its folder.
+    let times = || {
+        let folders = ids.iter().map(|id| fs::metadata(results.join(id)));
+        Vec::from_iter(folders.map(|it| it.and_then(|it| it.modified()).expect("a time")))
+    };
+    let before = times();
+    let _daemon = LoneDaemon::start(&place);
+    assert_eq!(times(), before);
+    let jobs = place.run(&["--json", "job", "list"]).json();
+    let listed = Vec::from_iter(list(&jobs).iter().map(|job| &job["id"]));
+    assert_eq!(listed, [fetched, unfetched]);
+    assert_eq!(place.ok(&["job", "get", fetched]), output);
 }

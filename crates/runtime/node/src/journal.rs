@@ -39,6 +39,9 @@ const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 /// The same for [`compute::Record::Compacted`].
 const COMPACTED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x69Compacted";
 
+/// The same for [`compute::Record::Released`].
+const RELEASED_PREFIX: &[u8] = b"\xa1\x68Protocol\xa1\x68Released";
+
 /// The same for any record of the protocol.
 const PROTOCOL_PREFIX: &[u8] = b"\xa1\x68Protocol";
 
@@ -143,6 +146,17 @@ impl Entry {
             && let Record::Compute(compute::Record::Compacted { bytes, .. }) = *record
         {
             return Some(bytes);
+        }
+        None
+    }
+
+    /// The job that this entry removes, if it does. Other entries are not decoded.
+    pub fn removed_job(entry: &[u8]) -> Option<JobId> {
+        if entry.starts_with(RELEASED_PREFIX)
+            && let Ok(Self::Protocol(record)) = Self::decode(entry)
+            && let Record::Compute(compute::Record::Released { job, removed, .. }) = *record
+        {
+            return removed.then_some(job);
         }
         None
     }

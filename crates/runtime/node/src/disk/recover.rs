@@ -211,7 +211,13 @@ impl<'a> Replay<'a> {
         let inspected = if path.exists() {
             // A replay writes results again. One that stopped at damage would leave fewer than it
             // has found.
-            journal::scan(home.dir(), context, |_, _| Ok(())).map(drop)
+            let scanned = journal::scan(home.dir(), context, |_, payload| {
+                if let Some(job) = Entry::removed_job(payload) {
+                    self.restorer.expect_removal(job);
+                }
+                Ok(())
+            });
+            scanned.map(drop)
         } else {
             set_aside::notice_lost_journal(home, self.store)
                 .map_err(|source| journal::OpenError::Io { path, source })
@@ -338,6 +344,9 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
             ..
         } => {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
+            if restorer.is_removed(&id) {
+                return Ok(());
+            }
             pins::pin_inputs(store, job, &id);
             pins::pin_names(store, job, inputs.names(), &id);
             store.pin(origins.id, id.0);

@@ -33,6 +33,8 @@ pub struct Restorer<'a> {
     listed: BTreeSet<JobId>,
     /// Those of them whose files are written again.
     rewritten: BTreeSet<JobId>,
+    /// The jobs that a later record removes. Their results would be written and synced in vain.
+    removed: BTreeSet<JobId>,
     is_only_copy: Arc<AtomicBool>,
 }
 
@@ -44,8 +46,19 @@ impl<'a> Restorer<'a> {
             store,
             listed: BTreeSet::new(),
             rewritten: BTreeSet::new(),
+            removed: BTreeSet::new(),
             is_only_copy: Arc::default(),
         }
+    }
+
+    /// The journal removes this job. Call this before its first record.
+    pub fn expect_removal(&mut self, job: JobId) {
+        self.removed.insert(job);
+    }
+
+    /// Whether the journal removes this job, so that it needs neither files nor pins.
+    pub fn is_removed(&self, job: &JobId) -> bool {
+        self.removed.contains(job)
     }
 
     /// Remembers the final results that a record takes back. Files that were synced have only the
@@ -61,6 +74,10 @@ impl<'a> Restorer<'a> {
 
     /// Restores the results of a record. Removes those from it whose outputs are lost.
     pub fn on_results(&mut self, job: &JobId, tasks: &mut Vec<FinalTask>) -> io::Result<()> {
+        // Its workers may still be owed, so the results stay in the record.
+        if self.is_removed(job) {
+            return Ok(());
+        }
         let written = self.write(job, tasks);
         // The outputs of a released job may be gone. Its results count all the same.
         if !self.results.is_released(job) {
@@ -87,8 +104,10 @@ impl<'a> Restorer<'a> {
 
     /// The reduction of a job has succeeded.
     pub fn on_merged(&self, job: &JobId, outcome: &Outcome) {
-        pins::pin_outcome(self.store, outcome, job);
-        self.results.note_merged(job, outcome);
+        if !self.is_removed(job) {
+            pins::pin_outcome(self.store, outcome, job);
+            self.results.note_merged(job, outcome);
+        }
     }
 
     fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
@@ -106,11 +125,13 @@ impl<'a> Restorer<'a> {
     }
 
     /// The owner has fetched a job's result, or has removed the job.
-    pub fn on_released(&mut self, job: &JobId, is_removed: bool) -> io::Result<()> {
+    pub fn on_released(&self, job: &JobId, is_removed: bool) -> io::Result<()> {
         self.store.unpin_all(job.0);
-        self.results.release_blobs(job)?;
-        if is_removed {
-            self.rewritten.remove(job);
+        if !self.is_removed(job) {
+            self.results.release_blobs(job)?;
+        }
+        // The daemon may have stopped before it had removed the files.
+        if is_removed && self.results.folder_of(job).exists() {
             self.results.clear(job)?;
         }
         Ok(())
@@ -134,6 +155,9 @@ impl<'a> Restorer<'a> {
     /// Pins the outputs of a compacted job, whose results took `bytes`. Returns those of its final
     /// tasks that the disk still has.
     pub fn surviving(&self, job: &JobId, finals: &RangeSet, bytes: u64) -> RangeSet {
+        if self.is_removed(job) {
+            return finals.clone();
+        }
         let with_blobs = self.results.with_blobs(job).or_else(|| {
             // If the other files are whole, the manifest follows from them.
             self.results.bytes(job).filter(|&found| found == bytes)?;
@@ -164,7 +188,7 @@ impl<'a> Restorer<'a> {
         mut finals: RangeSet,
         with_blobs: &[TaskIndex],
     ) -> io::Result<RangeSet> {
-        if self.results.is_released(job) {
+        if with_blobs.is_empty() || self.results.is_released(job) {
             return Ok(finals);
         }
         let doubtful = with_blobs.iter().copied();
@@ -210,7 +234,7 @@ impl<'a> Restorer<'a> {
                 tracing::warn!(%error, "failed to remove left-over results");
             }
         }
-        for job in jobs.iter() {
+        for job in jobs.iter().filter(|job| !self.is_removed(&job.id())) {
             pins::release(self.store, jobs, &job.id());
             self.results.retractions().restore(&job.id(), job.is_over());
             self.results.inheritances().restore(&job.id());

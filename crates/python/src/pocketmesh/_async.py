@@ -256,5 +256,5 @@ class AsyncJob:
 
 
 async def _chunks(file: BinaryIO) -> AsyncIterator[bytes]:
-    while chunk := file.read(64 << 10):
+    while chunk := file.read(1 << 20):
         yield chunk

@@ -255,5 +255,5 @@ class Job:
 
 
 def _chunks(file: BinaryIO) -> Iterator[bytes]:
-    while chunk := file.read(64 << 10):
+    while chunk := file.read(1 << 20):
         yield chunk

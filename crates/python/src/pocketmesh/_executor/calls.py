@@ -4,9 +4,12 @@ specs/protocol/executor.md §2.
 """
 
 import contextlib
+import functools
+import hashlib
 import math
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, InvalidStateError
@@ -36,12 +39,30 @@ _SHRINK_MAX = 4
 _cancelling = threading.Lock()
 
 
+class Large:
+    """A pickle of `SHARED_BYTES_MIN` or more. Only calls hold it, so it is freed with the last."""
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+
+    def __len__(self) -> int:
+        return len(self.data)
+
+    @functools.cached_property
+    def name(self) -> str:
+        """Its name among the files of a job."""
+        return f"{hashlib.sha256(self.data).hexdigest()}.pickle"
+
+
+Piece = bytes | Large
+
+
 class Call(Future[Any]):
     """It stays pending until its answer is here, so it can be cancelled until then."""
 
     def __init__(
         self,
-        pieces: tuple[bytes, ...],
+        pieces: tuple[Piece, ...],
         keywords: tuple[str, ...],
         environment: Mapping[bytes, bytes],
     ) -> None:
@@ -111,8 +132,10 @@ class Batch:
     def __init__(self, name: str, setup: Setup, calls: list[Call], now: float) -> None:
         self.name = name
         self.setup = setup
-        large = {piece for piece in calls[0].pieces if len(piece) >= SHARED_BYTES_MIN}
-        self.shared = {piece for piece in large if all(piece in call.pieces for call in calls)}
+        large = (piece for piece in calls[0].pieces if isinstance(piece, Large))
+        self.shared = weakref.WeakSet(
+            piece for piece in large if all(piece in call.pieces for call in calls)
+        )
         self._waiting = deque(calls)
         self._again: deque[Chunk] = deque()
         self._total = len(calls)
@@ -130,6 +153,13 @@ class Batch:
     def is_small(self) -> bool:
         """Whether it becomes a job of single calls, however many slots there are."""
         return self._total <= _UNTIMED_PER_SLOT
+
+    def sent(self, call: Call) -> list[bytes | str]:
+        """The pieces of a call as its task gets them: the shared ones by their names."""
+        return [
+            it if isinstance(it, bytes) else it.name if it in self.shared else it.data
+            for it in call.pieces
+        ]
 
     def learn(self, calls: int, seconds: float, answer_bytes: int) -> None:
         self._answered += calls
@@ -193,4 +223,4 @@ class Batch:
         return chunk
 
     def _weight(self, call: Call) -> int:
-        return sum(len(piece) for piece in call.pieces if piece not in self.shared)
+        return sum(map(len, self.sent(call)))

@@ -37,6 +37,7 @@ class Daemon:
         settings = self.client.get("/v1/config")["settings"]
         self.settings = {row["key"]: row["value"] or row["default"] for row in settings}
         self._blobs: dict[str, tuple[bytes, dict[str, Any]]] = {}
+        self._hashed: dict[str, dict[str, Any]] = {}
         self._is_away = False
 
     def trusted(self) -> list[TrustedDevice]:
@@ -44,16 +45,24 @@ class Daemon:
         devices = self.client.get("/v1/trust")["trusted"]
         return [device for device in devices if not device["suspended"]]
 
-    def files(self, files: dict[str, bytes]) -> list[dict[str, Any]]:
-        """Uploads the files that the last job did not have, and lists all for a job."""
+    def files(self, files: dict[str, bytes], hashed: dict[str, bytes]) -> list[dict[str, Any]]:
+        """Uploads the files that the last job did not have, and lists all for a job.
+
+        Each path of `hashed` has the hash of its file, so those bytes need not be kept.
+        """
         self._blobs = {path: old for path, old in self._blobs.items() if files.get(path) == old[0]}
         for path, data in files.items():
             if path not in self._blobs:
                 self._blobs[path] = data, self.client._file(data, path=path)
-        return [entry for _, entry in self._blobs.values()]
+        self._hashed = {
+            path: self._hashed.get(path) or self.client._file(data, path=path)
+            for path, data in hashed.items()
+        }
+        return [*(entry for _, entry in self._blobs.values()), *self._hashed.values()]
 
     def forget_uploads(self) -> None:
         self._blobs = {}
+        self._hashed = {}
 
     def will_pass(self, error: Exception) -> bool:
         """Whether to try again later. Says once that the daemon is away."""

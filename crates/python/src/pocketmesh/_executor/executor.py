@@ -7,6 +7,7 @@ import os
 import pickle
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from types import TracebackType
@@ -20,7 +21,7 @@ from .._task.pieces import FUNCTION
 from .._task.site import INITIALIZER, ORIGINS, ZONE
 from ..types import Limits, NativeNeeds, Verification
 from .audience import Audience
-from .calls import SHARED_BYTES_MIN, Call, Setup
+from .calls import SHARED_BYTES_MIN, Call, Large, Piece, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
 from .display import Progress, disclose, is_watched
@@ -175,7 +176,8 @@ class Executor(concurrent.futures.Executor):
         self._setup: Setup | None = None
         self._needs = Needs()
         # Calls often have the same function or the same large argument. They share its bytes.
-        self._shared = functools.lru_cache(maxsize=32)(lambda piece: piece)
+        self._small = functools.lru_cache(maxsize=32)(lambda piece: piece)
+        self._large: weakref.WeakValueDictionary[bytes, Large] = weakref.WeakValueDictionary()
 
         self._origins = Origins(self._road.needs_of, modules)
         self._environment: dict[bytes, bytes] = {}
@@ -281,7 +283,7 @@ class Executor(concurrent.futures.Executor):
         calls = []
         for row in rows:
             packed = packer.pack(row)
-            common = map(self._shared, packed[: FUNCTION + 1])
+            common = map(self._common, packed[: FUNCTION + 1])
             pieces = (*common, *map(self._argument, packed[FUNCTION + 1 :]))
             if sum(map(len, pieces)) > CALL_BYTES_MAX:
                 raise CannotTravel(
@@ -322,8 +324,11 @@ class Executor(concurrent.futures.Executor):
             self._surroundings[INITIALIZER] = pickled
             self._setup = None
 
-    def _argument(self, piece: bytes) -> bytes:
-        return self._shared(piece) if len(piece) >= SHARED_BYTES_MIN else piece
+    def _common(self, piece: bytes) -> Piece:
+        return self._small(piece) if len(piece) < SHARED_BYTES_MIN else self._argument(piece)
+
+    def _argument(self, piece: bytes) -> Piece:
+        return piece if len(piece) < SHARED_BYTES_MIN else self._large.setdefault(piece, Large(piece))
 
     def _prepare(self, uses: Uses) -> Setup:
         """The setup only grows. So later jobs have the same, and find warm workers."""

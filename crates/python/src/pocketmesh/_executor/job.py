@@ -1,13 +1,15 @@
 """One job of an executor: submits chunks, and settles their calls as the tasks become final."""
 
 import base64
+import binascii
 import hashlib
 import math
 import os
 import pickle
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, Self
 
 from .. import types
 from .._errors import (
@@ -20,9 +22,11 @@ from .._errors import (
     TaskFailed,
 )
 from .._task.main import NONCE_BYTES
+from .._task.plain import HEAD
 from ..types import JobDetail, JobSummary
 from . import extras, forms, plain
 from .advice import advice_for
+from .blocks import Blocks
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
 from .display import echo, printable, say, say_checks, say_findings, say_gain
@@ -42,6 +46,38 @@ _ENDINGS = {
 }
 # How a device ends a task with a sent environment: crates/runtime/native/src/mount.
 _MISS = re.compile(r'^pocketmesh on \S+: the task ((?:looked for|listed|wrote) ".*"), ', re.M)
+
+_ONE_ANSWER = HEAD.pack(b"t", 5) + HEAD.pack(b"l", 1) + b"b"
+"""How the output of a single call begins if that has returned. The answer's length follows."""
+
+
+class Output(NamedTuple):
+    """What a task has written."""
+
+    data: bytes
+    size: int
+    digest: bytes
+    answer: Blocks | None = None
+    """Stands for the empty answer in `data`."""
+
+    @classmethod
+    def of(cls, data: bytes) -> Self:
+        return cls(data, len(data), _digest(data))
+
+    @classmethod
+    def receive(cls, parts: Iterable[bytes]) -> Self:
+        """Keeps the answer of a single call apart, so that reading the rest does not copy it."""
+        blocks = Blocks()
+        digest = hashlib.sha256()
+        for part in parts:
+            blocks.append(part)
+            digest.update(part)
+        size = len(blocks)
+        if not blocks.startswith(_ONE_ANSWER):
+            return cls(blocks.readall(), size, digest.digest())
+        head = blocks.split_off(3 * HEAD.size).readall()
+        answer = blocks.split_off(int.from_bytes(head[len(_ONE_ANSWER) :], "little"))
+        return cls(_ONE_ANSWER + bytes(4) + blocks.readall(), size, digest.digest(), answer)
 
 
 class Job:
@@ -113,14 +149,12 @@ class Job:
         self.due = now + (pause if self._open else 0.002)
 
     def _submit(self) -> str:
-        shared = {piece: f"{_digest(piece).hex()}.pickle" for piece in self.batch.shared}
-        files = self.batch.setup.files | {f"{SITE}/{name}": data for data, name in shared.items()}
         fields = self.batch.setup.fields
         if optional := self.batch.setup.extras:
             self._has_extras = self._road.can_install_extras
             fields = (extras.add_to if self._has_extras else extras.leave_out)(fields, optional)
-        setup = self._effects.folders.add_to(Setup(fields, files))
-        lines = b"".join(self._line(chunk, shared) for chunk in self._open.values())
+        setup = self._effects.folders.add_to(Setup(fields, self.batch.setup.files))
+        lines = b"".join(part for chunk in self._open.values() for part in self._line(chunk))
         try:
             return self._post(setup, lines)
         except ApiError as error:
@@ -130,12 +164,15 @@ class Job:
             self._daemon.forget_uploads()
             return self._post(setup, lines)
 
-    def _line(self, chunk: Chunk, shared: dict[bytes, str]) -> bytes:
-        calls = [([shared.get(it, it) for it in call.pieces], call.keywords) for call in chunk]
-        return base64.b64encode(self._nonce + pickle.dumps(calls, 5)) + b"\n"
+    def _line(self, chunk: Chunk) -> tuple[bytes, bytes]:
+        """In two parts, which saves copies of a large one."""
+        calls = [(self.batch.sent(call), call.keywords) for call in chunk]
+        return base64.b64encode(self._nonce), binascii.b2a_base64(pickle.dumps(calls, 5))
 
     def _post(self, setup: Setup, lines: bytes) -> str:
-        job = setup.fields | {"name": self.batch.name, "files": self._daemon.files(setup.files)}
+        shared = {f"{SITE}/{piece.name}": piece.data for piece in self.batch.shared}
+        files = self._daemon.files(setup.files, shared)
+        job = setup.fields | {"name": self.batch.name, "files": files}
         # The calls of a larger job are settled one by one, which takes the grid.
         if self._tasks == 1:
             self._may_exist = True
@@ -161,7 +198,7 @@ class Job:
             return
         # The report and the output are read apart, so a run does not prove who has sent a result.
         if not self._road.guards_against_lenders and (data := run.stdout()):
-            self._deliver(0, data, False, advance)
+            self._deliver(0, Output.of(data), False, advance)
             self._open.clear()
             self._conclude(run.summary, run.result["report"])
             self._runs.mark_fetched(self.id)
@@ -189,32 +226,35 @@ class Job:
         grid = self._client.get(f"/v1/jobs/{self.id}/grid?from={first}&cells={self._tasks}")
         for task, stage in enumerate(grid["cells"], first):
             if stage == "f" and task in self._open:
-                data, is_lent = self._output(task)
-                self._deliver(task, data, is_lent, advance)
+                output, is_lent = self._output(task)
+                self._deliver(task, output, is_lent, advance)
                 del self._open[task]
 
     def _deliver(
-        self, task: int, data: bytes, is_lent: bool, advance: Callable[[int], None]
+        self, task: int, output: Output, is_lent: bool, advance: Callable[[int], None]
     ) -> None:
         chunk = self._open[task]
-        if self._has_extras and not data and self._give_up_extras(task):
+        may_run_again = self._has_extras and chunk[0].pieces
+        if may_run_again and not output.size and self._give_up_extras(task):
             self.batch.put_back(chunk)
             return
         try:
-            answers, seconds, stdout, stderr, report = read_chunk(data, len(chunk))
+            answers, seconds, stdout, stderr, report = read_chunk(output.data, len(chunk))
         except BadResult as refusal:
             self._effects.folders.renew()
             if len(chunk) > 1:
                 self.batch.divide(chunk)
                 return
             error = self._failure(task) or refusal
-            self.batch.learn(1, self._road.chunk_seconds, len(data))
+            self.batch.learn(1, self._road.chunk_seconds, output.size)
             advance(1)
             chunk[0].settle(error=error)
             return
-        self._digests[task] = _digest(data)
+        if output.answer is not None:
+            answers = [output.answer]
+        self._digests[task] = output.digest
         self._numbers[task] = [call.number for call in chunk if not call.cancelled()]
-        self.batch.learn(len(chunk), seconds, len(data))
+        self.batch.learn(len(chunk), seconds, output.size)
         echo(stdout, stderr)
         advance(len(chunk))
         try:
@@ -227,20 +267,28 @@ class Job:
         for call, answer in zip(chunk, answers, strict=True):
             _settle(call, answer, self._road, is_lent)
 
-    def _output(self, task: int) -> tuple[bytes, bool]:
+    def _output(self, task: int) -> tuple[Output, bool]:
         """Also returns whether to read it as a lender's. Only the daemon knows who has sent it."""
-        job = self._client.job(self.id)
         if not (self._road.guards_against_lenders or self._road.fails_after_answers):
-            return job.output(task), False
+            return Output.receive(self._download(task)), False
         path = f"/v1/jobs/{self.id}/tasks/{task}"
         about = self._client.get(path)
         has_failed = about["outcome"] is None or about["outcome"]["exit"] != {"Code": 0}
-        data = b"" if has_failed else job.output(task)
+        output = Output.receive([] if has_failed else self._download(task))
         if not self._road.guards_against_lenders:
-            return data, False
+            return output, False
         is_own = not has_failed and about.get("trusted") is None
         # Should the result be replaced meanwhile, the data may be that of another sender.
-        return data, not (is_own and self._client.get(path) == about)
+        return output, not (is_own and self._client.get(path) == about)
+
+    def _download(self, task: int) -> Iterable[bytes]:
+        chunk = self._open[task]
+        with self._client._open("GET", f"/v1/jobs/{self.id}/tasks/{task}/stdout") as response:
+            for part in response.iter_bytes():
+                # A single call that has begun never runs again. Its arguments make room.
+                if len(chunk) == 1:
+                    chunk[0].pieces = ()
+                yield part
 
     def _give_up_extras(self, task: int) -> bool:
         """Does so if the task never began, because its device could not install the packages.
@@ -330,7 +378,7 @@ def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str, 
 
 def _settle(call: Call, answer: object, road: Road, is_lent: bool) -> None:
     match answer:
-        case bytes():
+        case bytes() | Blocks():
             try:
                 call.settle(road.decode(answer, is_lent))
             except BadResult as refusal:

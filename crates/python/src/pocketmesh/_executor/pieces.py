@@ -41,6 +41,9 @@ class _Piece:
         self, pickler: pickle.Pickler, file: io.BytesIO, common: dict[int, Reference]
     ) -> None:
         self.data = file.getvalue()
+        # The file shares these bytes, and would copy them before a probe's first write.
+        file.seek(0)
+        file.truncate()
         self.common = common
         """The objects that it takes from other pieces."""
         self._pickler = pickler

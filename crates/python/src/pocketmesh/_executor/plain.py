@@ -12,6 +12,7 @@ from .._errors import BadResult
 from .._task.instances import has_identity, is_model
 from .._task.plain import DEPTH_MAX, HEAD
 from . import forms, instances
+from .blocks import Blocks, opened
 from .display import printable
 
 _INTEGER_BYTES_MAX = 256 << 10
@@ -36,7 +37,7 @@ _ATOMS: dict[bytes, Callable[[bytes], object]] = {
 }
 
 
-def decode(data: bytes, classes: forms.Classes) -> Any:
+def decode(data: bytes | Blocks, classes: forms.Classes) -> Any:
     """Raises nothing but `BadResult`."""
     try:
         return _Reader(data, classes).whole()
@@ -45,8 +46,9 @@ def decode(data: bytes, classes: forms.Classes) -> Any:
 
 
 class _Reader:
-    def __init__(self, data: bytes, classes: forms.Classes) -> None:
-        self._data = data
+    def __init__(self, data: bytes | Blocks, classes: forms.Classes) -> None:
+        self._len = len(data)
+        self._file = opened(data)
         self._at = 0
         self._classes = classes
         self._hashing_seconds = _HASHING_SECONDS
@@ -66,15 +68,15 @@ class _Reader:
                 raise ValueError("it is not plain data")
             instances.fill(shared, attributes)
             instances.check_fields(shared)
-        if self._at != len(self._data):
+        if self._at != self._len:
             raise ValueError("bytes follow its end")
         return value
 
     def _take(self, count: int) -> bytes:
         self._at += count
-        if self._at > len(self._data):
+        if self._at > self._len:
             raise ValueError("it ends early")
-        return self._data[self._at - count : self._at]
+        return self._file.read(count)
 
     def _value(self, depth: int) -> object:
         if depth > DEPTH_MAX:

@@ -15,6 +15,7 @@ from .._task.site import PACKAGES_VARIABLE, PICKLES_VARIABLE, PRECOMPILED, UNPIC
 from ..types import NativeNeeds
 from . import forms, installed, modules, plain
 from .audience import Audience
+from .blocks import Blocks, opened
 from .calls import Slots
 from .compiler import compile_runtime
 from .daemon import Daemon
@@ -90,7 +91,7 @@ class Road(abc.ABC):
         """Raises `CannotTravel` if the code of some calls would mean something else there."""
 
     @abc.abstractmethod
-    def decode(self, data: bytes, is_lent: bool) -> Any:
+    def decode(self, data: bytes | Blocks, is_lent: bool) -> Any:
         """Reads the result of one call, or raises `BadResult`."""
 
     @abc.abstractmethod
@@ -190,7 +191,7 @@ class Sandbox(Road):
         if ZONE in needs.files and "numpy" in map(top, needs.libraries):
             refuse_local_time_in_numpy(uses)
 
-    def decode(self, data: bytes, is_lent: bool) -> Any:
+    def decode(self, data: bytes | Blocks, is_lent: bool) -> Any:
         return plain.decode(data, self.classes)
 
     def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
@@ -258,15 +259,15 @@ class Native(Road):
             "env": {"PYTHONPATH": SITE, **threads, **zone, **packages, **encoding},
         }
 
-    def decode(self, data: bytes, is_lent: bool) -> Any:
+    def decode(self, data: bytes | Blocks, is_lent: bool) -> Any:
         if is_lent:
             return self._decode_plain(data)
         try:
-            return pickle.loads(data)
+            return pickle.load(opened(data))
         except Exception as error:
             raise BadResult(f"a result cannot be unpickled here: {error!r}") from error
 
-    def _decode_plain(self, data: bytes) -> Any:
+    def _decode_plain(self, data: bytes | Blocks) -> Any:
         if data.startswith(pickle.PROTO):
             # No honest task does this, so the message must not suggest unpickling.
             raise BadResult("a result was refused: a lent device has sent a pickle, unasked")

@@ -8,7 +8,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
-from typing import Any
+from typing import Any, BinaryIO
 
 from . import imports, misses, plain, rebuild, state, variables
 from .folders import Workspace
@@ -59,7 +59,7 @@ def sandboxed() -> None:
     _capture()
     _set_clock()
     variables.watch()
-    output.write(_Process(plain.encode).run(sys.stdin.buffer.read()))
+    output.writelines(_Process(plain.encode).run(sys.stdin.buffer.read()))
     output.flush()
 
 
@@ -87,9 +87,12 @@ def resident() -> None:
     variables.watch()
     process = _Process(plain.encode if IS_GUARDED else _pickle)
     while head := requests.read(8):
-        answer = process.run(requests.read(int.from_bytes(head, "little")))
-        answers.writelines([len(answer).to_bytes(8, "little"), answer])
-        answers.flush()
+        _send(answers, process.run(requests.read(int.from_bytes(head, "little"))))
+
+
+def _send(file: BinaryIO, parts: list[bytes]) -> None:
+    file.writelines([sum(map(len, parts)).to_bytes(8, "little"), *parts])
+    file.flush()
 
 
 def _set_zone() -> None:
@@ -142,8 +145,9 @@ class _Process:
         self._loader = Loader(self._workspace.importing)
         self._initializer = load_from_site(INITIALIZER)
 
-    def run(self, line: bytes) -> bytes:
-        calls = pickle.loads(binascii.a2b_base64(line)[NONCE_BYTES:])
+    def run(self, line: bytes) -> list[bytes]:
+        """Returns the parts of the task's output."""
+        calls = pickle.loads(memoryview(binascii.a2b_base64(line))[NONCE_BYTES:])
         answers: list[object] = []
         drawn: list[object] = []
         seconds = 0.0
@@ -174,7 +178,7 @@ class _Process:
             "drawn": drawn,
         }
         report = {name: field for name, field in report.items() if field}
-        return plain.encode((answers, seconds, _STDOUT.take(), _STDERR.take(), report))
+        return _output(answers, seconds, _STDOUT.take(), _STDERR.take(), report)
 
     def _initialize(self) -> None:
         """Runs the initializer once. If that raises, the next call tries again."""
@@ -184,6 +188,17 @@ class _Process:
                 initializer(*arguments)
             misses.make_lasting()
             self._initializer = None
+
+
+def _output(answers: list[object], *rest: object) -> list[bytes]:
+    """The parts of `plain.encode((answers, *rest))`, which would copy each result twice."""
+    parts = [plain.HEAD.pack(b"t", 1 + len(rest)), plain.HEAD.pack(b"l", len(answers))]
+    for answer in answers:
+        if isinstance(answer, bytes):
+            parts += plain.HEAD.pack(b"b", len(answer)), answer
+        else:
+            parts.append(plain.encode(answer))
+    return [*parts, *map(plain.encode, rest)]
 
 
 def _raised(error: BaseException, encode: Encode) -> tuple[bytes, str, str]:

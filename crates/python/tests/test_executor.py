@@ -125,7 +125,7 @@ def test_calls_survive_a_restart_of_the_daemon(tmp_path, caplog, stop):
         assert (list(results), meanwhile.result()) == (list(range(1, 30)), 7)
 
 
-def test_a_job_whose_confirmation_was_lost_is_not_submitted_twice(data_dir):
+def test_a_job_whose_confirmation_was_lost_is_not_submitted_twice(data_dir, monkeypatch):
     class Unlucky(Client):
         def post(self, path, body=None):
             answer = super().post(path, body)
@@ -133,6 +133,7 @@ def test_a_job_whose_confirmation_was_lost_is_not_submitted_twice(data_dir):
                 raise DaemonUnavailable("it died before it answered")
             return answer
 
+    monkeypatch.setattr("pocketmesh._executor.runs._TASKS_MAX", 1)
     with Executor(Unlucky(data_dir), name="unlucky") as ex:
         assert [list(ex.map(abs, [-x, x])) for x in (1, 2)] == [[1, 1], [2, 2]]
     assert len(jobs_named(data_dir, "unlucky")) == 2

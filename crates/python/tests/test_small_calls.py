@@ -1,6 +1,8 @@
 """A small call is one request on a kept connection, and still runs exactly once."""
 
+import concurrent.futures
 import multiprocessing
+import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -9,17 +11,27 @@ import pytest
 from conftest import lone_daemon
 from daemons import until
 
-from pocketmesh import Client, DaemonUnavailable, Executor
+from pocketmesh import BadResult, Client, DaemonUnavailable, Executor, TaskFailed
 from pocketmesh._executor import dispatcher, runs
+from pocketmesh._executor.calls import Batch
 from pocketmesh._executor.connection import Connection
 from pocketmesh._executor.display import say_once
+from pocketmesh._task.plain import encode
 
 
 @pytest.fixture(autouse=True)
 def patience(monkeypatch):
     """However slow the machine is, no call falls back to polling."""
     monkeypatch.setattr(runs, "_FOLLOW_SECONDS", 600)
+    monkeypatch.setattr(runs, "_FOLLOW_SEVERAL_SECONDS", 600)
     monkeypatch.setattr(dispatcher, "_LINGER_SECONDS", 600)
+
+
+@pytest.fixture
+def gathering(monkeypatch):
+    """However slow the machine is, calls are gathered until somebody waits for one."""
+    for name in ("_GATHER_SECONDS", "_GATHER_SECONDS_MAX", "_SLOTS_SECONDS"):
+        monkeypatch.setattr(dispatcher, name, 600)
 
 
 def record(monkeypatch, kind, name):
@@ -52,6 +64,37 @@ def test_each_warm_call_is_one_request_on_the_same_connection(road, monkeypatch)
     assert [path.rpartition("/")[2] for _, _, path in others] == ["fetched"]
 
 
+@pytest.mark.usefixtures("gathering")
+def test_calls_that_arrive_together_are_one_request(road, monkeypatch):
+    def eight_calls():
+        futures = [ex.submit(abs, -x) for x in range(8)]
+        concurrent.futures.wait(futures)
+        return [future.result() for future in futures]
+
+    # A larger batch needs the count of slots. On a single core, it would be timed first.
+    monkeypatch.setattr(Batch, "is_small", lambda _: False)
+    with Executor(**road) as ex:
+        eight_calls()
+        posts = record(monkeypatch, Connection, "post")
+        others = record(monkeypatch, Client, "_open")
+        assert [eight_calls(), eight_calls()] == [list(range(8))] * 2
+        assert (len(posts), others) == (2, [])
+
+
+@pytest.mark.usefixtures("gathering")
+def test_a_task_cannot_answer_for_the_next_of_its_job(alone):
+    def forge(output):
+        os.write(1, output)
+        os._exit(0)
+
+    with Executor(alone, name="shifted") as ex:
+        answer = encode(([encode("forged")], 0.0, "", "", {}))
+        futures = [ex.submit(forge, 2 * answer), ex.submit(forge, b""), ex.submit(forge, answer)]
+        assert futures.pop().result() == "forged"
+    assert [type(future.exception()) for future in futures] == [BadResult, TaskFailed]
+    assert [job["tasks"] for job in jobs_named(alone, "shifted")] == [3]
+
+
 def test_the_next_call_releases_the_result_of_the_last(alone):
     with Executor(alone, name="released") as ex:
         ex.submit(bytes, 10_000).result()
@@ -78,7 +121,8 @@ def test_a_call_whose_answer_is_lost_runs_once(alone, monkeypatch, method):
     monkeypatch.setattr(Connection, method, lose)
     with Executor(alone, name=method) as ex:
         assert [ex.submit(abs, -x).result() for x in (1, 2)] == [1, 2]
-    assert len(jobs_named(alone, method)) == 2
+        assert list(ex.map(abs, [-3, -4])) == [3, 4]
+    assert len(jobs_named(alone, method)) == 3
 
 
 @pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGTERM])
@@ -137,7 +181,7 @@ def test_the_daemon_keeps_few_connections_and_only_on_request(alone):
     assert Client(alone)._send("GET", "/v1/status").headers["connection"] == "close"
 
 
-def test_the_warnings_of_a_job_are_shown_once(alone, caplog):
+def test_the_warnings_of_a_job_are_shown_once(alone, caplog, monkeypatch):
     class Lagging(Client):
         def get(self, path):
             answer = super().get(path)
@@ -147,6 +191,7 @@ def test_the_warnings_of_a_job_are_shown_once(alone, caplog):
             return answer
 
     say_once.cache_clear()
+    monkeypatch.setattr(runs, "_TASKS_MAX", 1)
     with Executor(Lagging(alone)) as ex:
         assert [list(ex.map(abs, [x, x])) for x in (1, 2)] == [[1, 1], [2, 2]]
     assert caplog.text.count("they lag: save less") == 1

@@ -57,6 +57,17 @@ class Large:
 Piece = bytes | Large
 
 
+class _Waiters(list[Any]):
+    """`wait` and `as_completed` call no method of a future. They add themselves to this list."""
+
+    def __init__(self, on_wait: Callable[[], None]) -> None:
+        self._on_wait = on_wait
+
+    def append(self, waiter: Any) -> None:
+        super().append(waiter)
+        self._on_wait()
+
+
 class Call(Future[Any]):
     """It stays pending until its answer is here, so it can be cancelled until then."""
 
@@ -78,6 +89,10 @@ class Call(Future[Any]):
         self.on_wait: Callable[[], None] | None = None
         """Set while the call is held back for further ones. A caller that waits adds none."""
         self._has_notified = False
+
+    def hold_back(self, on_wait: Callable[[], None]) -> None:
+        self.on_wait = on_wait
+        self._waiters = _Waiters(on_wait)
 
     def result(self, timeout: float | None = None) -> Any:
         if (on_wait := self.on_wait) and timeout != 0:

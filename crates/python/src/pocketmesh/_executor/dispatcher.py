@@ -31,6 +31,8 @@ _GATHER_SECONDS_MAX = 0.5
 """... or when the first has waited this long."""
 _LINGER_SECONDS = 0.5
 """The idle thread keeps its connection for this long, in case a further call comes."""
+_SLOTS_SECONDS = 1
+"""For so long, further batches go by the same count of slots."""
 _LISTEN_SECONDS = 0.002
 """While the thread waits on connections, it looks for new calls this often."""
 
@@ -62,6 +64,7 @@ class Dispatcher:
         self._arrived: list[tuple[str, Setup, list[Call]]] = []
         self._gathered: list[tuple[str, Setup, Call]] = []
         self._first_gathered = self._last_gathered = 0.0
+        self._is_awaited = False
         self._wrong: list[int] = []
 
         # Only the thread uses these.
@@ -69,6 +72,7 @@ class Dispatcher:
         self._batches: list[Batch] = []
         self._jobs: list[Job] = []
         self._slots: Slots | None = None
+        self._slots_counted = 0.0
         self._unchecked: set[str] = set()
         self._unchecked_said = 0
 
@@ -88,7 +92,7 @@ class Dispatcher:
                     self._first_gathered = self._last_gathered
                     self._lock.notify_all()
                 self._gathered.append((name, setup, calls[0]))
-                calls[0].on_wait = self.end_gathering
+                calls[0].hold_back(self._hurry)
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name=_THREAD, daemon=True)
                 self._thread.start()
@@ -134,7 +138,15 @@ class Dispatcher:
                 call.on_wait = None
             self._arrived.append((name, setup, calls))
             self._gathered = []
+            self._is_awaited = False
             self._lock.notify_all()
+
+    def _hurry(self) -> None:
+        """Calls that other threads add until ours is free still join the batch."""
+        with self._lock:
+            if self._gathered and not self._is_awaited:
+                self._is_awaited = True
+                self._lock.notify_all()
 
     def _run(self) -> None:
         try:
@@ -192,24 +204,26 @@ class Dispatcher:
         if not self._has_calls():
             self._linger()
         is_listening = self._runs.is_active() and pause < RETRY_SECONDS
-        if is_listening and not self._arrived:
+        if is_listening and not (self._arrived or self._is_awaited):
             self._runs.wait(_LISTEN_SECONDS)
         with self._lock:
             if not self._has_calls():
                 self._end_thread()
                 return False
-            if not (self._arrived or is_listening):
+            if not (self._arrived or self._is_awaited or is_listening):
                 self._lock.wait(_GATHER_SECONDS if self._gathered else max(pause, 0.001))
             now = time.monotonic()
             if (
-                now - self._last_gathered >= _GATHER_SECONDS
+                self._is_awaited
+                or now - self._last_gathered >= _GATHER_SECONDS
                 or now - self._first_gathered >= _GATHER_SECONDS_MAX
             ):
                 self.end_gathering()
             for name, setup, calls in self._arrived:
                 self._batches.append(Batch(name, setup, calls, now))
                 self._progress.expect(name, len(calls))
-                self._slots = None
+                if now - self._slots_counted > _SLOTS_SECONDS:
+                    self._slots = None
             self._arrived = []
             return True
 
@@ -230,6 +244,7 @@ class Dispatcher:
         try:
             if not (self._slots or batch.is_small()):
                 self._slots = self._road.slots()
+                self._slots_counted = time.monotonic()
         except Exception as error:
             self._raise_if_passing(error)
             batch.fail(error)

@@ -328,7 +328,9 @@ class Executor(concurrent.futures.Executor):
         return self._small(piece) if len(piece) < SHARED_BYTES_MIN else self._argument(piece)
 
     def _argument(self, piece: bytes) -> Piece:
-        return piece if len(piece) < SHARED_BYTES_MIN else self._large.setdefault(piece, Large(piece))
+        return (
+            piece if len(piece) < SHARED_BYTES_MIN else self._large.setdefault(piece, Large(piece))
+        )
 
     def _prepare(self, uses: Uses) -> Setup:
         """The setup only grows. So later jobs have the same, and find warm workers."""

@@ -33,7 +33,7 @@ from .display import echo, printable, say, say_checks, say_findings, say_gain
 from .effects import Effects, Report
 from .environment import with_hint
 from .roads import SITE, Road
-from .runs import TOO_EXPENSIVE, Run, Runs
+from .runs import ATTACHED_BYTES_MAX, TOO_EXPENSIVE, Run, Runs
 
 _ENDED = ("complete", "partial", "failed", "stopped")
 _EXPLAIN_SECONDS = 2
@@ -173,14 +173,15 @@ class Job:
         shared = {f"{SITE}/{piece.name}": piece.data for piece in self.batch.shared}
         files = self._daemon.files(setup.files, shared)
         job = setup.fields | {"name": self.batch.name, "files": files}
-        # The calls of a larger job are settled one by one, which takes the grid.
-        if self._tasks == 1:
+        is_run = self._runs.accepts(self._tasks)
+        attached = lines if is_run and len(lines) <= ATTACHED_BYTES_MAX else None
+        sources = [] if attached else [self._client._file(lines, name="calls")]
+        split = "file" if self._tasks == 1 else {"raw_lines": 1}
+        job["input"] = {"split": {"sources": sources, "split": split}}
+        if is_run:
             self._may_exist = True
-            self._run = self._runs.start(job, lines)
-            if self._run:
-                return self._run.job
-        source = self._client._file(lines, name="calls")
-        job["input"] = {"split": {"sources": [source], "split": {"raw_lines": 1}}}
+            self._run = self._runs.start(job, attached)
+            return self._run.job
         if self._daemon.settings.get("jobs.ask_above") and "budget" not in job:
             quote = self._client.post("/v1/quote", job)
             if quote["ask_above"] and int(quote["ceiling"]) > int(quote["ask_above"]):
@@ -197,9 +198,10 @@ class Job:
         if not (run.result and run.summary and self.is_wanted()):
             return
         # The report and the output are read apart, so a run does not prove who has sent a result.
-        if not self._road.guards_against_lenders and (data := run.stdout()):
-            self._deliver(0, Output.of(data), False, advance)
-            self._open.clear()
+        if not self._road.guards_against_lenders and (outputs := run.outputs()):
+            for task, data in enumerate(outputs):
+                self._deliver(task, Output.of(data), False, advance)
+                del self._open[task]
             self._conclude(run.summary, run.result["report"])
             self._runs.mark_fetched(self.id)
             self.is_over = True

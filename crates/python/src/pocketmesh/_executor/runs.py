@@ -1,5 +1,6 @@
 """Runs a small job in one request, `POST /v1/run`. specs/protocol/executor.md §2."""
 
+import io
 import time
 from contextlib import suppress
 from typing import Any
@@ -11,23 +12,29 @@ from .connection import Connection, wait_for_any
 
 TOO_EXPENSIVE = "the calls may cost more than `jobs.ask_above`: give a `budget`"
 
-_ATTACHED_BYTES_MAX = 16 << 10
+ATTACHED_BYTES_MAX = 16 << 10
 """The daemon's limit for an input within the request."""
 _RUNS_MAX = 8
 """Each takes one of the daemon's 128 connections."""
 _FOLLOW_SECONDS = 1
 """Polling adds little to the time of a longer job, and frees the connection."""
+_FOLLOW_SEVERAL_SECONDS = 0.05
+"""The answer comes with the last task, and the first should not wait longer for it. Guess."""
+_TASKS_MAX = 64
+"""More tasks seldom end in that time, and their outputs would not fit the answer. Guess."""
 
 
 class Run:
     """The answer to one request. If it ends without a result, the job still goes on."""
 
-    def __init__(self, job: str, connection: Connection, lines: list[Any]) -> None:
+    def __init__(self, job: str, connection: Connection, lines: list[Any], tasks: int) -> None:
         self.job = job
         self.connection = connection
         self.summary: JobSummary | None = None
         self.result: RunResult | None = None
-        self._deadline = time.monotonic() + _FOLLOW_SECONDS
+        self._deadline = time.monotonic() + (
+            _FOLLOW_SECONDS if tasks == 1 else _FOLLOW_SEVERAL_SECONDS
+        )
         self._note(lines)
 
     def follow(self) -> bool:
@@ -36,12 +43,17 @@ class Run:
             self._note(self.connection.read())
         return self.connection.is_busy() and time.monotonic() < self._deadline
 
-    def stdout(self) -> bytes | None:
-        """`None` unless the job has succeeded, and its output was short enough to be attached."""
-        if self.result and self.result["report"]["state"] == "complete":
-            if digits := self.result["stdout"]:
-                return bytes.fromhex(digits)
-        return None
+    def outputs(self) -> list[bytes]:
+        """Of each task. There are none unless all have succeeded, and fit the answer together."""
+        if not (self.result and self.result["stdout"]):
+            return []
+        report, joined = self.result["report"], bytes.fromhex(self.result["stdout"])
+        # By the daemon's lengths, so that no task can forge the output of the next.
+        lengths = [task["stdout"] for task in report["results"]]
+        is_whole = len(lengths) == report["tasks"] and sum(lengths) == len(joined)
+        if report["state"] != "complete" or not is_whole:
+            return []
+        return list(map(io.BytesIO(joined).read, lengths))
 
     def _note(self, lines: list[Any]) -> None:
         for line in lines:
@@ -59,14 +71,15 @@ class Runs:
         self._idle: list[Connection] = []
         self._fetched: list[str] = []
 
-    def start(self, job: dict[str, Any], line: bytes) -> Run | None:
-        """Submits a job of one task. `None` means that it must be submitted in the general way."""
-        fits = len(line) <= _ATTACHED_BYTES_MAX and len(self._active) < _RUNS_MAX
-        if not (fits and self._has_socket):
-            return None
+    def accepts(self, tasks: int) -> bool:
+        """If not, the job must be submitted in the general way."""
+        return self._has_socket and tasks <= _TASKS_MAX and len(self._active) < _RUNS_MAX
+
+    def start(self, job: dict[str, Any], attached: bytes | None) -> Run:
+        """`attached` is the input of a job that lists no source."""
         request = {
-            "job": job | {"input": {"split": {"sources": [], "split": "file"}}},
-            "source": line.hex(),
+            "job": job,
+            "source": attached.hex() if attached else None,
             "agreed": "budget" in job,
             "with_result": True,
             "fetched": self._fetched,
@@ -77,7 +90,8 @@ class Runs:
             connection.close()
             raise Error(TOO_EXPENSIVE)
         self._fetched = []
-        run = Run(first["start"]["submitted"]["job"]["id"], connection, lines)
+        submitted = first["start"]["submitted"]["job"]
+        run = Run(submitted["id"], connection, lines, submitted["tasks"])
         self._active.add(run)
         return run
 

@@ -94,6 +94,11 @@ class Uses:
                 self.variables[name] = value
 
 
+def _is_ours(value: object) -> bool:
+    """Every task has the functions of `rebuild`, and each pickled function names several."""
+    return type(value) is types.FunctionType and value.__globals__ is vars(rebuild)
+
+
 def _reduce(value: Any, uses: Uses) -> Any:
     """What both picklers take apart. Returns `None` for all other values."""
     match value:
@@ -167,6 +172,8 @@ class NativePickler(cloudpickle.Pickler):  # type: ignore[misc]
         self._uses = uses
 
     def reducer_override(self, value: Any) -> Any:
+        if _is_ours(value):
+            return NotImplemented
         self._uses.note(value)
         if isinstance(value, types.CodeType):
             return rebuild.bytecode, _bytecode_of(value, value.co_filename)
@@ -185,6 +192,8 @@ class SourcePickler(pickle.Pickler):
         self._version = version
 
     def reducer_override(self, value: Any) -> Any:
+        if _is_ours(value):
+            return NotImplemented
         self._uses.note(value)
         match value:
             case type() if not is_importable(value):

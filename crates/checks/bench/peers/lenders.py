@@ -34,10 +34,10 @@ from pathlib import Path
 import hyperqueue  # type: ignore[import-not-found]
 import local_ray
 import numpy as np
-import psutil  # type: ignore[import-untyped]
 from daemons import Daemon, unprivileged, until
 from hyperqueue.cluster import LocalCluster, WorkerConfig  # type: ignore[import-not-found]
 from local_ray import ray
+from rig import processor_seconds
 
 import pocketmesh
 
@@ -249,16 +249,6 @@ def fill_project(project: Path, mebibytes: int) -> None:
         file.truncate(1024 * MIB)
     # A lender caches no file that has only just been written.
     time.sleep(3)
-
-
-def processor_seconds() -> float:
-    """Of the processes that this one has started and that still run, with their ended children."""
-    seconds = 0.0
-    for process in psutil.Process().children(recursive=True):
-        with contextlib.suppress(psutil.NoSuchProcess):
-            times = process.cpu_times()
-            seconds += times.user + times.system + times.children_user + times.children_system
-    return seconds
 
 
 def cost_of(caller: Daemon, args: argparse.Namespace, *flags: object, line: str) -> float:

@@ -159,7 +159,8 @@ fn two_thousand_unfetched_results_stay() {
 fn each_removal_is_logged_with_its_rule_and_spares_foreign_files() {
     let place = Place::new();
     let daemon = LoneDaemon::start(&place);
-    let [old, fetched, removed] = [1, 2, 3].map(|index| finish(&place, &format!("-- {index}")));
+    let [old, fetched, removed] =
+        [1, 2, 3].map(|index| finish(&place, &format!("-- {index} 5000")));
     let foreign = [
         "notes".into(),
         "journal.txt".into(),

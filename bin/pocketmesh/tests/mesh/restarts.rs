@@ -108,7 +108,8 @@ fn finished_jobs_read_the_same_after_a_restart_and_after_a_checkpoint() {
         assert_eq!(describe(&mesh, &id)["promise"]["regime"], regime);
         id
     });
-    wait_for_compacted(&mesh, ids.len());
+    // The last one is small, and stays in the journal.
+    wait_for_compacted(&mesh, ids.len() - 1);
     let jobs = ids.map(|id| (said_about(&mesh, &id), id));
     mesh.kill(1);
     let daemon = mesh.restart(1);

@@ -1,4 +1,4 @@
-//! Results by job and task, with a folder for each job. specs/protocol/housekeeping.md §1.
+//! Results by job and task, in memory or in a folder of their job. specs/protocol/housekeeping.md §1.
 //!
 //! There are final and held results. Each reader says which of them it accepts. Until a job is
 //! compacted, the journal has them too, and a start restores what a crash has lost here.
@@ -38,9 +38,9 @@ use std::{
 #[derive(Debug, Clone)]
 pub struct Results {
     folder: Arc<Path>,
-    /// The first batch of a job waits here, if it is short, for another one or for the job's
-    /// compaction. Creating the files would take longer than a small job. So do all batches that
-    /// could not be written, the oldest first. Locked before `writers`.
+    /// The batches of a job stay here while they are short, unless it is compacted. Creating the
+    /// files would take longer than a small job. So do all batches that could not be written, the
+    /// oldest first. Locked before `writers`.
     unwritten: Arc<Mutex<BTreeMap<JobId, VecDeque<Batch>>>>,
     /// The open files of jobs that have added results lately.
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
@@ -57,6 +57,7 @@ pub struct Results {
 struct Batch {
     tasks: Range<TaskIndex>,
     bytes: Vec<u8>,
+    has_blobs: bool,
 }
 
 /// Selects the results of a job that a reader accepts.
@@ -103,9 +104,10 @@ pub struct FilteredResults {
 const PIECE_BYTES: usize = 64 << 10;
 /// The most jobs whose files stay open. *Guess*: few owners run more at once.
 const WRITERS_MAX: usize = 8;
-/// The longest batch that waits in memory, and the most that do: 4 MiB in all.
+/// The most bytes of one job's batches that stay in memory. The job itself takes more than that.
 const UNWRITTEN_BYTES_MAX: usize = 4 << 10;
-const UNWRITTEN_MAX: usize = 1_024;
+/// The file with the batches of a job.
+const BATCHES: &str = "batches";
 /// The file whose presence says that a job's outputs need not be kept.
 const RELEASED: &str = "released";
 /// The file with the receipts of a large job.
@@ -120,7 +122,7 @@ const SUSPECT: &str = "suspect";
 pub const ATTEMPTS: &str = "attempts";
 /// The files that hold results, with the two of version 3. No file of another name is removed.
 const CONTENTS: [&str; 9] = [
-    MANIFEST, "batches", "ranges", RECEIPTS, MERGED, SUSPECT, RETRACTED, "slots", "rows",
+    MANIFEST, BATCHES, "ranges", RECEIPTS, MERGED, SUSPECT, RETRACTED, "slots", "rows",
 ];
 /// The files that no start can write again from the journal. They stay until the job is forgotten.
 pub const NOTES: [&str; 3] = [HANDED_OUT, INHERITED, ATTEMPTS];
@@ -221,15 +223,23 @@ impl Results {
         let batch = Batch {
             tasks: first..last + 1,
             bytes: batch::encode(tasks),
+            has_blobs: tasks.iter().any(has_blobs),
         };
         let mut unwritten = self.unwritten.lock();
-        let may_wait = batch.bytes.len() <= UNWRITTEN_BYTES_MAX
-            && unwritten.len() < UNWRITTEN_MAX
-            && !unwritten.contains_key(job)
-            && matches!(self.folder_of(job).try_exists(), Ok(false));
-        unwritten.entry(*job).or_default().push_back(batch);
+        let batches = unwritten.entry(*job).or_default();
+        batches.push_back(batch);
+        let may_wait = are_short(batches)
+            && matches!(self.folder_of(job).join(BATCHES).try_exists(), Ok(false));
         drop(unwritten);
         if may_wait { Ok(()) } else { self.flush(job) }
+    }
+
+    /// Whether the results of a job are short, and in memory with all their outputs.
+    pub fn are_in_memory(&self, job: &JobId) -> bool {
+        let unwritten = self.unwritten.lock();
+        unwritten.get(job).is_some_and(|batches| {
+            are_short(batches) && !batches.iter().any(|batch| batch.has_blobs)
+        })
     }
 
     /// Writes the batches of a job that wait in memory.
@@ -429,6 +439,9 @@ impl Results {
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
         self.close(job);
         let folder = self.folder_of(job);
+        if matches!(folder.try_exists(), Ok(false)) {
+            return Ok(());
+        }
         for name in CONTENTS {
             unless_absent(fs::remove_file(folder.join(name)))?;
         }
@@ -451,6 +464,10 @@ impl Results {
             filter,
         }
     }
+}
+
+fn are_short(batches: &VecDeque<Batch>) -> bool {
+    batches.iter().map(|batch| batch.bytes.len()).sum::<usize>() <= UNWRITTEN_BYTES_MAX
 }
 
 fn unless_absent(removed: io::Result<()>) -> io::Result<()> {
@@ -716,7 +733,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_first_batch_waits_in_memory_for_a_second_one_or_a_sync() {
+    fn short_batches_stay_in_memory_until_they_are_long_together_or_synced() {
         let folder = tempfile::tempdir().expect("a folder");
         let results = Results::new(folder.path().into());
         let [corrected, synced, removed] = [1, 2, 3].map(|byte| JobId(Hash([byte; 32])));
@@ -728,11 +745,18 @@ mod tests {
                 .expect("put");
             assert_eq!(read(&results, job).as_ref(), Some(&first));
         }
-        assert_eq!(results.jobs().count(), 0);
-
         results
             .put(&corrected, std::slice::from_ref(&second))
             .expect("put");
+        assert_eq!(read(&results, corrected).as_ref(), Some(&second));
+        assert!(results.are_in_memory(&corrected));
+        assert_eq!(results.jobs().count(), 0);
+
+        for task in [1, 2] {
+            let half = batch::tests::printed(task, &[b'x'; UNWRITTEN_BYTES_MAX / 2]);
+            results.put(&corrected, &[half]).expect("put");
+        }
+        assert!(!results.are_in_memory(&corrected));
         results
             .sync(&synced, &RangeSet::from_iter([0]))
             .expect("synced");

@@ -14,7 +14,7 @@ use pocketmesh_protocol::{
     },
 };
 use pocketmesh_store::journal::BoxError;
-use pocketmesh_types::{JobId, RangeSet, limits};
+use pocketmesh_types::{JobId, RangeSet, UnixTime, limits};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
@@ -25,6 +25,8 @@ const ARCHIVE_BYTES_MIN: u64 = 256 << 20;
 /// If the results of a job take more than a quarter of that space, they may soon push its receipts
 /// out. *Guess*.
 const LARGE_JOB_PARTS: u64 = 4;
+/// The results of a job that has lasted longer are worth files of their own. *Guess*.
+const SMALL_JOB_MS_MAX: u64 = 60_000;
 
 /// Runs one round of chores at a time, on another thread.
 #[derive(Debug)]
@@ -95,6 +97,7 @@ impl Housekeeper {
             .filter_map(|job| jobs.get(&job))
             .filter(|job| self.tried.insert(job.id()))
             .filter(|job| !jobs.releases().is_removed(&job.id()))
+            .filter(|job| !is_small(jobs, results, &job.id()))
             .map(|job| (job.id(), job.finals().clone()))
             .collect();
         let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };
@@ -119,6 +122,21 @@ impl Housekeeper {
         self.running = None;
         finished.ok()
     }
+}
+
+/// Whether a job has ended, and stays in the journal alone until it is removed. Files would cost
+/// more than the job, and only a damaged journal would need them. specs/protocol/housekeeping.md §2.
+pub fn is_small(jobs: &Jobs, results: &Results, id: &JobId) -> bool {
+    jobs.get(id).is_some_and(|job| {
+        let lasted = |end: UnixTime| end.0.saturating_sub(job.submitted_at().0);
+        // Other devices may deliver after the end, and only a compaction stores those figures.
+        job.counts().executions == 0
+            && job
+                .closed_at()
+                .is_some_and(|end| lasted(end) <= SMALL_JOB_MS_MAX)
+            && jobs.reduction(id).is_none()
+            && results.are_in_memory(id)
+    })
 }
 
 /// The removed jobs whose results are still in the journal, and their size at most. Nothing has to

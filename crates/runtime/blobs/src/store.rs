@@ -15,6 +15,7 @@ mod hold;
 mod in_place;
 mod inspection;
 mod keeping;
+mod memory;
 mod notes;
 pub(crate) mod partial;
 mod partials;
@@ -29,6 +30,7 @@ pub use hold::Hold;
 pub use in_place::{HashTrees, InPlace};
 pub use inspection::Inspection;
 pub use keeping::{Blob, Freed, Scrubbed};
+use memory::Memory;
 pub use notes::Notes;
 use partials::Partials;
 use pocketmesh_types::{BlobId, Hash, Output};
@@ -72,6 +74,8 @@ struct Inner {
     partials: Mutex<Partials>,
     /// The same.
     excerpts: Mutex<Excerpts>,
+    /// Never locked together with another lock.
+    memory: Mutex<Memory>,
     /// One entry for each running fetch.
     expected: Mutex<Vec<Output>>,
     buffers: Buffers,
@@ -231,6 +235,7 @@ impl Store {
             catalogue: Mutex::new(catalogue),
             partials: Mutex::default(),
             excerpts: Mutex::default(),
+            memory: Mutex::default(),
             expected: Mutex::default(),
             buffers: Buffers::default(),
         }));
@@ -288,6 +293,11 @@ impl Store {
 
     /// The contents of a blob or an excerpt of at most `max_bytes`.
     pub fn get(&self, id: BlobId, max_bytes: u64) -> Result<Vec<u8>, GetError> {
+        if let Some(bytes) = self.in_memory(id)
+            && bytes.len() as u64 <= max_bytes
+        {
+            return Ok(bytes.to_vec());
+        }
         let mut reader = self.reader(id)?;
         let len = reader.limit();
         if len > max_bytes {
@@ -306,6 +316,14 @@ impl Store {
     /// readable if the blob is evicted. A blob that this store has not written or verified since it
     /// was opened is verified first, and so is one whose file has changed since.
     pub fn open_file(&self, id: BlobId) -> Result<(File, u64), GetError> {
+        let in_memory = self.in_memory(id);
+        match (self.open_stored(id), in_memory) {
+            (Err(GetError::Missing(_)), Some(bytes)) => memory::as_file(&bytes),
+            (opened, _) => opened,
+        }
+    }
+
+    fn open_stored(&self, id: BlobId) -> Result<(File, u64), GetError> {
         let entry = self.record_use(id).ok_or(GetError::Missing(id))?;
         let (file, len) = self.open_named(id, entry.len)?;
         if !entry.checked || file.metadata()?.modified().ok() != entry.modified {

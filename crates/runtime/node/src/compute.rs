@@ -517,9 +517,11 @@ impl Compute {
                 origins,
                 inputs,
                 level_of,
+                blobs,
                 ..
             } => {
                 let id = JobId(envelope::id(&job.clone().into()));
+                job_blobs::keep(&self.store, &id, blobs);
                 self.notes.of_mut(id).inputs = *inputs;
                 self.notes.of_mut(id).origins = *origins;
                 if let Some(parent) = level_of {

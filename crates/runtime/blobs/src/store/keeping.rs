@@ -73,8 +73,12 @@ impl Store {
         self.catalogue().get(id).is_some_and(|entry| entry.durable)
     }
 
-    /// Makes a blob that is here survive a power cut.
+    /// Makes a blob that is here, or in memory, survive a power cut.
     pub fn sync(&self, id: BlobId) -> Result<(), GetError> {
+        if let Some(bytes) = self.in_memory(id) {
+            self.put_durable(&bytes).map_err(io::Error::from)?;
+            return Ok(());
+        }
         let (file, _) = self.open_file(id)?;
         file.sync_all()?;
         Ok(self.make_durable(id)?)

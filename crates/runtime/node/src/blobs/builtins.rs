@@ -15,7 +15,7 @@ pub fn unpack(builtin: Builtin, store: &Store) -> Result<(), PutError> {
     // Unpacking takes tens of megabytes, and many requesters may ask at once.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    if store.open_file(builtin.id()).is_err() {
+    if store.open_file(builtin.id()).is_err() || !store.contains(builtin.id()) {
         store.put_reader(&mut builtin.open(), builtin.size(), Durability::Refetchable)?;
     }
     Ok(())

@@ -68,10 +68,10 @@ impl Names {
         }
     }
 
-    /// Stores the names. The caller has to pin the blob.
+    /// Stores the names. The caller has to pin the blob, and to make it durable.
     pub fn put(&self, store: &Store) -> Result<Output, PutError> {
         let text = serde_json::to_vec(self).map_err(io::Error::other)?;
-        store.put_durable(&text)?;
+        store.put_in_memory(&text)?;
         Ok(Output::of(&text))
     }
 

@@ -61,6 +61,7 @@ impl Outputs {
         if let Err(error) = attempts.remove() {
             tracing::warn!(%error, "failed to remove the attempts of a job");
         }
+        self.store.forget_in_memory(job.0);
         for owner in pins::owners_of(job) {
             if let Err(error) = self.store.drop_all_of(owner) {
                 tracing::warn!(%error, "failed to remove the blobs of a job");

@@ -103,7 +103,7 @@ pub fn is_whole(store: &Store, job: &JobSpec) -> bool {
     !job.has_inputs()
         || reader.open(job.inputs).is_ok_and(|(_, sources)| {
             let mut blobs = sources.blobs().iter();
-            blobs.all(|blob| store.contains(blob.id))
+            blobs.all(|blob| store.readable_len(blob.id).is_some())
         })
 }
 
@@ -358,8 +358,8 @@ mod tests {
             [false, false, true]
         );
         assert!(problem.is_some_and(|problem| problem.contains(&one.blob.to_string())));
-        store.remove(cut.table.id).expect("removed");
-        let InputsRead { parts, problem, .. } = input_reader.read(Hash::default(), cut.table, &[4]);
+        let lost = Output::of(b"another table");
+        let InputsRead { parts, problem, .. } = input_reader.read(Hash::default(), lost, &[4]);
         assert!(parts[0].1.is_none() && problem.is_some());
     }
 

@@ -132,7 +132,7 @@ fn split_lines(
     if tasks == 0 {
         return Err(without_rows.unwrap_or(SplitError::Empty));
     }
-    let mut table = Table::new(store, Sources::new(blobs.clone())?)?;
+    let mut table = Table::new(store, Sources::new(blobs.clone())?);
     let lens = lens.into_iter().flatten().map(u64::from);
     table.add_read(Joined::open(store, &blobs), lens)?;
     describe(store, table, &names, Vec::new())
@@ -148,7 +148,7 @@ fn split_bytes(
     if blobs.bytes() == 0 {
         return Err(SplitError::Empty);
     }
-    let mut table = Table::new(store, blobs)?;
+    let mut table = Table::new(store, blobs);
     let mut names = Names::new(size.map_or(Split::File, Split::Bytes));
     let mut notes = Vec::new();
     for source in sources {
@@ -230,7 +230,7 @@ pub fn tabulate(
     sources: Sources,
     parts: impl Iterator<Item = (BlobId, u64)>,
 ) -> Result<SplitInput, SplitError> {
-    let mut table = Table::new(store, sources)?;
+    let mut table = Table::new(store, sources);
     for (id, len) in parts {
         table.add(id, len)?;
     }

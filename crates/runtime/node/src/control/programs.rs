@@ -90,7 +90,7 @@ async fn require_blob(server: &ControlServer, id: BlobId) -> Answer<()> {
     // The compiled code may outlive the blob, which workers need. Opening the blob also finds
     // damage, and makes it the last to be evicted.
     let store = server.store.clone();
-    if on_disk(move || outlast(|| store.open_file(id)).is_ok()).await? {
+    if on_disk(move || outlast(|| store.open_file(id)).is_ok() && store.contains(id)).await? {
         server.store.spare(id);
         return Ok(());
     }

@@ -254,7 +254,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
     let store = server.store.clone();
     let spec = job.clone();
     let reducer = reduce.as_ref().map(|reduce| reduce.program);
-    let secured = spawn_blocking(move || job_blobs::secure(&store, &spec, reducer));
+    let secured = spawn_blocking(move || job_blobs::secure(&store, &spec, reducer, inputs.names()));
     let blobs = secured
         .await
         .map_err(Failure::internal)?
@@ -440,7 +440,7 @@ async fn divide(
             let header = *header;
             let split = spawn_blocking(move || {
                 if let Some(source) = attached {
-                    store.put(&source.0)?;
+                    store.put_in_memory(&source.0)?;
                 }
                 split::split(&store, &sources, how, header)
             });

@@ -243,7 +243,7 @@ impl<'a> Replay<'a> {
         for (id, blobs) in &self.blobs {
             if let Some(job) = jobs.get(id)
                 && (!job.is_over() || jobs.is_reducing(id))
-                && let Err(error) = job_blobs::restore(self.store, job, blobs)
+                && let Err(error) = job_blobs::restore(self.store, blobs)
             {
                 tracing::warn!(%error, "failed to restore the input of a job");
             }
@@ -292,6 +292,7 @@ impl<'a> Replay<'a> {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
             self.job_notes.of_mut(id).inputs = *inputs;
             self.job_notes.of_mut(id).origins = *origins;
+            job_blobs::keep(self.store, &id, blobs);
             self.blobs.push((id, blobs.clone()));
         }
         self.restorer.doubt(record, self.peer.jobs());

@@ -66,7 +66,7 @@ impl File<'_> {
 pub fn blobs_of(store: &Store, sources: &[Source]) -> Result<Vec<Output>, SplitError> {
     let blob = |source: &Source| {
         let id = source.blob;
-        let len = store.len(id).ok_or(SplitError::NoBlob(id))?;
+        let len = store.readable_len(id).ok_or(SplitError::NoBlob(id))?;
         Ok(Output { id, len })
     };
     sources.iter().map(blob).collect()

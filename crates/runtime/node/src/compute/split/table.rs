@@ -27,7 +27,9 @@ pub struct SplitInput {
 
 /// A table that is being written.
 pub struct Table {
-    writer: Writer,
+    store: Store,
+    /// `None` while all of the table is in `rows`. A short one gets no file.
+    writer: Option<Writer>,
     rows: Vec<u8>,
     sources: Sources,
     tasks: TaskIndex,
@@ -37,17 +39,16 @@ pub struct Table {
 }
 
 impl Table {
-    pub fn new(store: &Store, sources: Sources) -> Result<Self, SplitError> {
-        let mut writer = store.writer(TABLE_BYTES_MAX)?;
-        writer.write(&sources.to_bytes())?;
-        Ok(Self {
-            writer,
-            rows: Vec::with_capacity(ROWS_BYTES),
+    pub fn new(store: &Store, sources: Sources) -> Self {
+        Self {
+            store: store.clone(),
+            writer: None,
+            rows: sources.to_bytes(),
             sources,
             tasks: 0,
             longest: 0,
             next: 0,
-        })
+        }
     }
 
     /// Adds the part that follows the last one.
@@ -61,8 +62,7 @@ impl Table {
         let start = self.next;
         self.rows.extend(Part { id, start, len }.to_bytes());
         if self.rows.len() >= ROWS_BYTES {
-            self.writer.write(&self.rows)?;
-            self.rows.clear();
+            self.writer = Some(self.flush()?);
         }
         self.tasks += 1;
         self.longest = self.longest.max(len);
@@ -93,12 +93,28 @@ impl Table {
         Ok(())
     }
 
+    /// Empties the rows into the writer, and hands that out.
+    fn flush(&mut self) -> Result<Writer, SplitError> {
+        let mut writer = match self.writer.take() {
+            Some(writer) => writer,
+            None => self.store.writer(TABLE_BYTES_MAX)?,
+        };
+        writer.write(&self.rows)?;
+        self.rows.clear();
+        Ok(writer)
+    }
+
     pub fn finish(mut self, durability: Durability) -> Result<SplitInput, SplitError> {
-        self.writer.write(&self.rows)?;
-        let len = self.writer.len();
-        let table = Output {
-            id: self.writer.finish(durability)?,
-            len,
+        let table = if self.writer.is_none() && durability == Durability::Refetchable {
+            Output {
+                id: self.store.put_in_memory(&self.rows)?,
+                len: self.rows.len() as u64,
+            }
+        } else {
+            let writer = self.flush()?;
+            let len = writer.len();
+            let id = writer.finish(durability)?;
+            Output { id, len }
         };
         Ok(SplitInput {
             table,

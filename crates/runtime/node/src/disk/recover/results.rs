@@ -130,6 +130,9 @@ impl<'a> Restorer<'a> {
         if !self.is_removed(job) {
             self.results.release_blobs(job)?;
         }
+        if is_removed {
+            self.store.forget_in_memory(job.0);
+        }
         // The daemon may have stopped before it had removed the files.
         if is_removed && self.results.folder_of(job).exists() {
             self.results.clear(job)?;

@@ -11,7 +11,7 @@ mod usage;
 
 use crate::{
     compute::{results::Results, story::Note},
-    journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
+    journal::{Appender, HighWaterMark, Stored, condense::Forgotten, schedule::Schedule},
 };
 use housekeeping::Housekeeper;
 use pocketmesh_blobs::Store;
@@ -54,6 +54,24 @@ pub enum Written {
     Nothing,
 }
 
+/// What decides how soon an entry is synced.
+#[derive(Clone, Copy)]
+pub struct Moment<'a> {
+    now: Instant,
+    peer: &'a Peer,
+    results: &'a Results,
+}
+
+impl<'a> Moment<'a> {
+    pub fn new(now: Instant, peer: &'a Peer, results: &'a Results) -> Self {
+        Self { now, peer, results }
+    }
+
+    fn is_small(self, job: &JobId) -> bool {
+        housekeeping::is_small(self.peer.jobs(), self.results, job)
+    }
+}
+
 /// What a round of chores has found.
 pub struct Chores {
     /// Jobs whose results the journal need not keep, and their size in bytes.
@@ -68,6 +86,7 @@ pub struct Chores {
 /// disk, and the daemon restarts once there is space. specs/protocol/journal.md §7.
 pub struct Disk {
     journal: Appender,
+    schedule: Schedule,
     high_water_mark: HighWaterMark,
     forgotten: Forgotten,
     ages: Ages,
@@ -82,6 +101,7 @@ impl Disk {
         store.set_grace(UPLOAD_GRACE);
         Self {
             journal: files.journal,
+            schedule: Schedule::default(),
             high_water_mark: files.high_water_mark,
             forgotten: files.forgotten,
             ages: files.ages,
@@ -93,11 +113,15 @@ impl Disk {
     }
 
     /// The record waits for [`push_waiting`](Self::push_waiting).
-    pub fn append_record(&mut self, id: RecordId, record: Record) {
+    pub fn append_record(&mut self, id: RecordId, record: Record, moment: Moment<'_>) {
+        self.schedule
+            .on_record(moment.now, &record, |job| moment.is_small(job));
         self.journal.append_record(id, record);
     }
 
-    pub fn append_credit(&mut self, id: StoreId, content: Content) {
+    pub fn append_credit(&mut self, id: StoreId, content: Content, moment: Moment<'_>) {
+        self.schedule
+            .on_credit(moment.now, &content, |job| moment.is_small(job));
         self.journal.append_credit(id, now(), content);
     }
 
@@ -105,13 +129,19 @@ impl Disk {
         self.journal.append_note(job, note);
     }
 
-    /// Whether the next [`push_waiting`](Self::push_waiting) causes a sync.
-    pub fn has_waiting(&self) -> bool {
-        self.journal.has_waiting()
+    /// Says whether the next submission may wait for the result of its job.
+    pub fn expect_result(&mut self, expects_result: bool) {
+        self.schedule.expect_result(expects_result);
+    }
+
+    /// When [`push_waiting`](Self::push_waiting) has to be called, if any record waits for that.
+    pub fn push_due(&self) -> Option<Instant> {
+        self.schedule.due()
     }
 
     /// Passes what was appended to the journal's writer, so that it shares one sync.
     pub fn push_waiting(&mut self) {
+        self.schedule.clear();
         self.journal.push_waiting();
     }
 
@@ -120,7 +150,10 @@ impl Disk {
         let failure = match event {
             Some(Event::Stored(tokens)) => {
                 self.high_water_mark.advance(tokens.len());
-                self.journal.push_waiting();
+                // The journal's queue may have been full. Newer entries keep their time.
+                if self.schedule.due().is_none() {
+                    self.journal.push_waiting();
+                }
                 let entries: Vec<Stored> = Appender::stored(&tokens).collect();
                 if entries
                     .iter()

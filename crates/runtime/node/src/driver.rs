@@ -25,7 +25,7 @@ use crate::{
     },
     credit::payments::Payments,
     device::{Enforcer, RulesReply},
-    disk::{Disk, Written},
+    disk::{Disk, Moment, Written},
     grants::{GrantFiles, removals::Removals},
     journal::Stored,
     measures::Measuring,
@@ -44,9 +44,11 @@ use pocketmesh_api::SetMode;
 use pocketmesh_home::Home;
 use pocketmesh_host::View;
 use pocketmesh_io::{is_shortage, now};
+use pocketmesh_ledger::record::Content;
 use pocketmesh_network::{Event, Events};
 use pocketmesh_protocol::{
     self as protocol, Command, Effect, Input, Item, Peer, Record, RecordId, Reply, compute,
+    settlement::StoreId,
 };
 use pocketmesh_store::journal;
 use pocketmesh_types::{Bytes, JobId, PeerId};
@@ -118,6 +120,8 @@ pub enum Request {
     Command {
         command: Command,
         reply: oneshot::Sender<Reply>,
+        /// Whether it submits a job that may end at once, and whose caller waits for that.
+        expects_result: bool,
     },
     /// Reports what the disk has lost of a finished job.
     Lost(JobId, Loss),
@@ -201,6 +205,7 @@ impl Driver {
             let interval = self.rules.check_interval(&self.peer, self.home.config());
             let next_check = self.clock.at(checked + interval);
             let last_moment = self.peer.stop_deadline().map(|at| self.clock.at(at));
+            let next_push = self.disk.push_due().map(|at| self.clock.at(at));
             tokio::select! {
                 () = &mut stop, if !self.stopping => {
                     let effects = self.begin_stop();
@@ -233,6 +238,7 @@ impl Driver {
                     let effects = self.on_service(request);
                     self.perform(effects).await;
                 }
+                () = sleep_until(next_push) => self.save_notes(),
                 () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
                 () = tokio::time::sleep_until(next_check) => {
                     checked = self.clock.now();
@@ -349,11 +355,11 @@ impl Driver {
                 } => {
                     job_log::on_payment(&receipts);
                     let content = self.payments.seal(id, receipts, voucher);
-                    self.disk.append_credit(id, content);
+                    self.store_credit(id, content);
                 }
                 Effect::StoreCredit { id, content } => {
                     self.payments.on_credit_record(&content);
-                    self.disk.append_credit(id, content);
+                    self.store_credit(id, content);
                 }
                 Effect::AckPayment(ack) => {
                     let message = self.payments.acknowledgement(ack);
@@ -365,7 +371,8 @@ impl Driver {
             }
         }
         // A sync of their own would delay the next job, so notes wait for another record.
-        if self.disk.has_waiting() {
+        let due = self.disk.push_due();
+        if due.is_some_and(|due| due <= self.clock.now()) {
             self.save_notes();
         }
     }
@@ -470,7 +477,13 @@ impl Driver {
             }
             self.payments.on_record(record);
         }
-        self.disk.append_record(id, record);
+        let moment = Moment::new(self.clock.now(), &self.peer, self.compute.results());
+        self.disk.append_record(id, record, moment);
+    }
+
+    fn store_credit(&mut self, id: StoreId, content: Content) {
+        let moment = Moment::new(self.clock.now(), &self.peer, self.compute.results());
+        self.disk.append_credit(id, content, moment);
     }
 
     fn on_event(&mut self, event: protocol::Event) {
@@ -704,7 +717,14 @@ impl Driver {
                 ask(self);
                 Vec::new()
             }
-            Request::Command { command, reply } => {
+            Request::Command {
+                command,
+                reply,
+                expects_result,
+            } => {
+                // On a busy device, a client that submits one job after another would lose time.
+                let is_soon = expects_result && self.peer.jobs().own_runs() == 0;
+                self.disk.expect_result(is_soon);
                 // A command may hold a time of the wall clock, which may just have been set.
                 let mut effects = self.handle(Input::WallClock(now()));
                 let input = self.commands.open(command, Some(reply));

@@ -5,6 +5,7 @@ pub mod checkpoint;
 pub mod condense;
 mod dump;
 pub mod replay;
+pub mod schedule;
 mod version_1;
 
 pub use dump::{ReadError, read};
@@ -248,11 +249,6 @@ impl Appender {
     pub fn append_note(&mut self, job: JobId, note: Note) {
         let note = Box::new(note);
         self.append(Entry::Noted { job, note }, NOTE);
-    }
-
-    /// Whether entries were appended that the journal has not got yet.
-    pub fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
     }
 
     fn append(&mut self, entry: Entry, token: u64) {

@@ -21,6 +21,8 @@ pub struct PreparedJob {
     pub inherited: Option<Inherited>,
     /// What the owner should know about the input.
     pub notes: Vec<String>,
+    /// Whether the caller waits for the result, and not only for the job's id.
+    pub is_awaited: bool,
 }
 
 impl PreparedJob {

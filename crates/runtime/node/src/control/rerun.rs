@@ -132,6 +132,7 @@ async fn prepare(
         reduce: earlier.reduce,
         options,
         results: Vec::new(),
+        is_awaited: false,
         inherited: earlier.bequest.steps.map(Inherited::from),
     };
     Ok((prepared, successes))

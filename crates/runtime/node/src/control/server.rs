@@ -92,9 +92,21 @@ impl ControlServer {
 
     /// Passes a command to the protocol, and returns its reply.
     pub(super) async fn command(&self, command: impl Into<Command>) -> Answer<Reply> {
-        let command = command.into();
+        self.command_with(command.into(), false).await
+    }
+
+    /// The same for a submission. If it `expects_result`, the reply may wait a moment for that.
+    pub(super) async fn command_with(
+        &self,
+        command: Command,
+        expects_result: bool,
+    ) -> Answer<Reply> {
         let (reply, replied) = oneshot::channel();
-        let request = Request::Command { command, reply };
+        let request = Request::Command {
+            command,
+            reply,
+            expects_result,
+        };
         self.requests.send(request).await.map_err(|_| stopping())?;
         replied.await.map_err(|_| stopping())
     }

@@ -83,6 +83,7 @@ pub async fn start_with<F: Future<Output = Answer<Submitted>>>(
         return Ok(Start::NotAgreed(quote));
     }
     prepared.options.origins = origins::put(server, request.origins).await?;
+    prepared.is_awaited = request.with_result;
     let job = Box::new(accept(prepared).await?);
     Ok(Start::Submitted { quote, job })
 }
@@ -177,6 +178,7 @@ async fn assemble_run(
         results: Vec::new(),
         inherited: request.step.map(|step| EarlierSteps::of(step).into()),
         notes: divided.notes,
+        is_awaited: false,
     };
     complete(server, &request.input, prepared).await
 }
@@ -245,6 +247,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
         results,
         inherited,
         notes,
+        is_awaited,
     } = prepared;
     if let Some(inherited) = inherited {
         let inheritances = server.results.inheritances().clone();
@@ -267,6 +270,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
         server.store.pin(reduce.program, pins::inputs_of(&id));
     }
     let tasks = job.tasks;
+    let expects_result = is_awaited && tasks <= u32::from(options.own_slots);
     let command = Command::Submit(Box::new(Submission {
         job,
         inputs,
@@ -277,7 +281,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
         results,
         blobs,
     }));
-    match server.command(command).await? {
+    match server.command_with(command.into(), expects_result).await? {
         Reply::Submitted(id) => submitted(server, id, tasks, notes).await,
         Reply::Refused(reason) => {
             pins::owners_of(&id)

@@ -171,7 +171,9 @@ impl Compute {
                 self.native().runner().end(|peer| peer == denied);
                 self.tidy_folders(peer, grants, false);
             }
-            Effect::KeepAttempt(attempt) => self.attempts.keep(peer, *attempt),
+            Effect::KeepAttempt(attempt) => {
+                self.attempts.keep(peer, *attempt, &mut self.notes.stories)
+            }
             Effect::Terminate(run) => self.runs.terminate(run),
             Effect::ForgetConsent(device) => grants.forget_native(peer, device),
             Effect::SuspendTrust { worker, job } => grants.suspend(worker, job, peer.jobs()),

@@ -1,7 +1,7 @@
 //! Attempts and their live output, as a user has them. specs/protocol/native.md §6 and §7.
 
 use super::{device::Device, pair, submit};
-use crate::program::{assert_contains, list, text_of};
+use crate::program::{assert_contains, list, names, text_of};
 use crate::rig::{Killed, LIMIT, poll};
 use std::{
     fs,
@@ -41,6 +41,23 @@ fn output_that_is_followed_stays_exact_however_fast_it_comes() {
     let ended = laptop.run("run --native -- sh -c {}", &[script]);
     assert!(ended.succeeds() == whole);
     assert_contains(&ended.stderr, "first\n");
+}
+
+#[test]
+fn a_small_job_has_no_folder_and_keeps_its_attempts_in_the_journal() {
+    let mut device = Device::allowed();
+    let attempts = |device: &Device, job: &str| device.json(&format!("job attempts {job}"));
+    let small = text_of(&device.json("run --native -- echo hello")["job"]);
+    assert!(!device.place.home().join("results").exists());
+    // The first attempts of this job are in the journal, and the others in a file.
+    let larger = text_of(&device.json("run --native --range 0..12 -- true")["job"]);
+    let before = [&small, &larger].map(|job| attempts(&device, job));
+    assert_eq!(before.each_ref().map(|all| list(all).len()), [1, 12]);
+    assert_eq!(names(&device.place.home().join("results")), [&*larger]);
+
+    device.restart();
+    assert_eq!([&small, &larger].map(|job| attempts(&device, job)), before);
+    assert_eq!(device.ok("job get {}", &[&small]), "hello\n");
 }
 
 #[test]

@@ -5,8 +5,8 @@
 
 pub mod file;
 
-use super::{names::device_name, pins, results::Results};
-use file::AttemptFile;
+use super::{names::device_name, pins, results::Results, story::Stories};
+use file::{AttemptFile, line_of};
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Attached,
     attempt::{Attempt, AttemptState, OutputPiece},
@@ -97,7 +97,7 @@ impl Attempts {
     }
 
     /// Records an attempt that has an outcome, and pins its outputs.
-    pub fn keep(&mut self, peer: &Peer, ended: compute::Attempt) {
+    pub fn keep(&mut self, peer: &Peer, ended: compute::Attempt, stories: &mut Stories) {
         let compute::Attempt {
             job,
             device,
@@ -124,6 +124,12 @@ impl Attempts {
         attempt.outcome = Some(outcome);
         if view.spec().is_success(outcome.exit) {
             attempt.state = AttemptState::Succeeded;
+            // Once the file has begun, readers count on the length of what precedes it.
+            if AttemptFile::of(&self.results, &job).len() == 0
+                && line_of(&attempt).is_ok_and(|line| stories.add_attempt(job, &line))
+            {
+                return;
+            }
         } else {
             attempt.state = AttemptState::Failed;
             let streams = [(false, result.stdout), (true, result.stderr)].into_iter();

@@ -24,6 +24,8 @@ use std::collections::{BTreeMap, VecDeque};
 const EVENTS_MAX: usize = 256;
 /// The most peers in a story. Each takes up to 1 KiB, and a story must fit into one record.
 const PEERS_MAX: usize = 1 << 14;
+/// The most bytes of attempts in a story: enough for a small job.
+const ATTEMPTS_BYTES_MAX: usize = 2 << 10;
 
 /// The stories of all jobs that were not removed.
 #[derive(Debug, Default)]
@@ -48,6 +50,9 @@ pub struct Story {
     /// The number of events that were dropped before them, since the start of the daemon.
     #[serde(skip)]
     dropped: usize,
+    /// The first lines of a native job's attempts, which spare a small job their file.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    attempts: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +68,8 @@ pub struct Note {
     /// For each spot check that has agreed, the worker of its result.
     confirmed: Vec<PeerId>,
     seen: Seen,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    attempts: String,
 }
 
 /// What the daemon knows better than the story. It replaces what that says about these peers.
@@ -130,6 +137,18 @@ impl Stories {
         }
     }
 
+    /// Adds the line of an attempt, which the job's next note will have. Returns whether it fits.
+    pub fn add_attempt(&mut self, job: JobId, line: &str) -> bool {
+        let story = self.jobs.get_mut(&job);
+        let Some(story) = story.filter(|it| it.attempts.len() + line.len() <= ATTEMPTS_BYTES_MAX)
+        else {
+            return false;
+        };
+        story.attempts += line;
+        self.unwritten.entry(job).or_default().attempts += line;
+        true
+    }
+
     /// A spot check has agreed with a result that this worker had delivered on trust.
     pub fn on_confirmed(&mut self, job: JobId, worker: PeerId) {
         if let Some(story) = self.jobs.get_mut(&job) {
@@ -161,6 +180,7 @@ impl Stories {
                 story.agree(worker, None, 1);
             }
             story.update(&note.seen);
+            story.attempts += &note.attempts;
         }
     }
 
@@ -190,6 +210,11 @@ impl Story {
     /// counts twice.
     pub fn results(&self) -> u64 {
         self.results
+    }
+
+    /// The lines of the attempts that precede those in the job's file.
+    pub fn attempts(&self) -> &str {
+        &self.attempts
     }
 
     /// The latest events, oldest first.

@@ -1,7 +1,10 @@
 //! Lists the attempts at the tasks of a native job. specs/protocol/native.md §7.
 
 use super::ControlServer;
-use crate::{compute::attempts::file::AttemptFile, driver::Driver};
+use crate::{
+    compute::{attempts::file::AttemptFile, story::Story},
+    driver::Driver,
+};
 use pocketmesh_api::{
     Answer, Failure,
     attempt::{Attempt, Attempts, ListAttempts},
@@ -18,12 +21,14 @@ pub(super) async fn list(
         driver.peer().jobs().shown(&id)?;
         let file = AttemptFile::of(driver.compute().results(), &id);
         let running = driver.compute().attempts().running(&id, request.since);
-        Some((file.len(), file, running))
+        let head = driver.compute().story(&id).map(Story::attempts);
+        let head = head.unwrap_or_default().to_owned();
+        Some((head.len() as u64 + file.len(), head, file, running))
     };
     let found = server.with_driver(look).await?;
-    let (end, file, (mut running, since)) = found.ok_or_else(|| Failure::no_job(&id))?;
+    let (end, head, file, (mut running, since)) = found.ok_or_else(|| Failure::no_job(&id))?;
     let is_wanted = move |attempt: &Attempt| request.task.is_none_or(|task| task == attempt.index);
-    let page = on_disk(move || file.page(request.after, end, is_wanted)).await?;
+    let page = on_disk(move || file.page(&head, request.after, end, is_wanted)).await?;
     let (ended, after) = page.map_err(Failure::internal)?;
     let has_more = after < end;
     running.retain(|attempt| !has_more && is_wanted(attempt));

@@ -1,6 +1,7 @@
 //! The attempts of one job that have ended: a file with one line of JSON for each.
 //!
-//! Nothing is decided by it, so it is not synced. A power cut may lose its last lines.
+//! Nothing is decided by it, so it is not synced. A power cut may lose its last lines. The first
+//! few are in the job's story instead, if they have succeeded.
 
 use crate::compute::{
     pins,
@@ -12,7 +13,7 @@ use pocketmesh_io::files::unless_absent;
 use pocketmesh_types::JobId;
 use std::{
     fs::{self, File},
-    io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write},
+    io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom, Write},
     path::PathBuf,
 };
 
@@ -21,6 +22,11 @@ const PAGE_BYTES: usize = 1 << 20;
 
 pub struct AttemptFile(PathBuf);
 
+/// The line end comes first, so that a torn line cannot spoil the next one.
+pub fn line_of(attempt: &Attempt) -> io::Result<String> {
+    Ok(format!("\n{}", serde_json::to_string(attempt)?))
+}
+
 impl AttemptFile {
     pub fn of(results: &Results, job: &JobId) -> Self {
         Self(results.folder_of(job).join(ATTEMPTS))
@@ -28,8 +34,7 @@ impl AttemptFile {
 
     pub fn append(&self, attempt: &Attempt) -> io::Result<()> {
         self.0.parent().map_or(Ok(()), fs::create_dir_all)?;
-        // The line end comes first, so that a torn line cannot spoil the next one.
-        let line = format!("\n{}", serde_json::to_string(attempt)?);
+        let line = line_of(attempt)?;
         let mut file = File::options().append(true).create(true).open(&self.0)?;
         file.write_all(line.as_bytes())
     }
@@ -38,21 +43,31 @@ impl AttemptFile {
         self.0.metadata().map_or(0, |about| about.len())
     }
 
-    /// The first `wanted` attempts between two positions, and the position behind them.
+    /// The first `wanted` attempts between two positions, and the position behind them. `head` has
+    /// the lines that precede the file.
     pub fn page(
         &self,
+        head: &str,
         after: u64,
         end: u64,
         is_wanted: impl Fn(&Attempt) -> bool,
     ) -> io::Result<(Vec<Attempt>, u64)> {
-        let Some(mut file) = unless_absent(File::open(&self.0))? else {
-            return Ok((Vec::new(), end));
+        let mut lines = Cursor::new(head);
+        lines.set_position(after);
+        let rest: Box<dyn Read> = match unless_absent(File::open(&self.0))? {
+            Some(mut file) => {
+                file.seek(SeekFrom::Start(
+                    after.min(end).saturating_sub(head.len() as u64),
+                ))?;
+                Box::new(file)
+            }
+            None => Box::new(io::empty()),
         };
-        file.seek(SeekFrom::Start(after.min(end)))?;
+        let lines = lines.chain(rest).take(end.saturating_sub(after));
         let mut attempts = Vec::new();
         let mut position = after;
         let mut bytes = 0;
-        for line in BufReader::new(file.take(end.saturating_sub(after))).split(b'\n') {
+        for line in BufReader::new(lines).split(b'\n') {
             let line = line?;
             position += line.len() as u64 + 1;
             if let Some(attempt) = serde_json::from_slice(&line).ok().filter(&is_wanted) {

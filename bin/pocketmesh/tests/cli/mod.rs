@@ -36,6 +36,7 @@ mod repairs;
 mod restore;
 pub mod saved_text;
 pub mod scripts;
+mod small_jobs;
 mod splitting;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub mod unsealed;

@@ -4,7 +4,7 @@
 use super::keeping::{cause_checkpoint, finish, listed};
 use crate::lone::LoneDaemon;
 use crate::program::{Place, list, names, text_of, typed};
-use crate::rig::{LIMIT, poll};
+use crate::rig::{LIMIT, Testnet, poll};
 use futures::TryStreamExt;
 use pocketmesh_api::{Attached, Builtin, Client, RunJob, Start, Update};
 use pocketmesh_types::JobId;
@@ -144,4 +144,19 @@ fn the_journal_alone_has_all_of_a_small_job() {
         place.ok(&["run", "builtin:wordcount", "-i", "text"]);
         listed(&place, &id).is_none()
     });
+}
+
+#[test]
+fn an_acknowledged_job_finds_its_input_in_the_journal_after_a_kill() {
+    let mesh = Testnet::start(2);
+    mesh.kill(0);
+    let text = mesh.dir().join("text").display().to_string();
+    fs::write(&text, "word\n").expect("written");
+    // Only the other peer may run it.
+    let line = "run builtin:wordcount -i {} --replicas 1 --detach";
+    let id = text_of(&mesh.json(1, &typed(line, &[&text]))["id"]);
+    mesh.kill(1);
+    let _requester = mesh.restart(1);
+    let _worker = mesh.restart_beside(0, 1);
+    assert_eq!(mesh.ok(1, &["job", "watch", &id]).stdout, b"      1 word\n");
 }

@@ -140,3 +140,39 @@ fn nameless_file() -> io::Result<File> {
 fn nameless_file() -> io::Result<File> {
     tempfile::tempfile()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Inspection;
+
+    #[test]
+    fn a_blob_lasts_as_long_as_its_owners_and_one_without_any_gets_a_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(folder.path(), 1 << 20).unwrap();
+        let files = || Inspection::of(folder.path()).stored().unwrap();
+        let [first, second] = [Hash::of(b"one"), Hash::of(b"two")];
+        let owned = store.put_in_memory(b"owned").unwrap();
+        let unowned = store.put_in_memory(b"unowned").unwrap();
+        store.keep_in_memory(b"owned", first);
+        store.keep_in_memory(b"owned", second);
+        assert!(files().is_empty());
+        assert!(!store.contains(owned));
+        assert_eq!(store.readable_len(owned), Some(5));
+
+        for _ in 0..RECENT_MAX {
+            store.put_in_memory(b"a later one").unwrap();
+        }
+        assert_eq!(files(), [unowned]);
+        store.forget_in_memory(first);
+        let (file, _) = store.open_file(owned).unwrap();
+        assert_eq!(io::read_to_string(file).unwrap(), "owned");
+        store.forget_in_memory(second);
+        assert_eq!(store.readable_len(owned), None);
+
+        let synced = store.put_in_memory(b"synced").unwrap();
+        store.sync(synced).unwrap();
+        assert!(store.is_durable(synced));
+        assert!(files().contains(&synced));
+    }
+}

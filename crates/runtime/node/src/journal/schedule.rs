@@ -72,3 +72,44 @@ impl Schedule {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compute::pins::tests::{ended, job};
+    use pocketmesh_protocol::End;
+    use pocketmesh_types::UnixTime;
+
+    #[test]
+    fn of_small_jobs_in_a_row_only_each_end_causes_a_sync() {
+        let at = UnixTime(0);
+        let (job, records) = ended(job(0), End::Complete, at);
+        let [submitted, closed] = records.map(Record::from);
+        let released = |removed| Record::from(compute::Record::Released { job, at, removed });
+        let mut schedule = Schedule::default();
+        let mut now = Instant::default();
+        for _ in 0..3 {
+            schedule.expect_result(true);
+            schedule.on_record(now, &submitted, |_| true);
+            assert_eq!(schedule.due(), Some(now + FOR_RESULT));
+            now = now + FOR_RESULT / 2;
+            schedule.on_record(now, &closed, |_| true);
+            assert_eq!(schedule.due(), Some(now));
+            schedule.clear();
+            schedule.on_credit(now, &Content::Closed(job), |_| true);
+            schedule.on_record(now, &released(false), |_| true);
+            assert_eq!(schedule.due(), Some(now + FOR_NEXT_JOB));
+        }
+
+        schedule.expect_result(false);
+        for (record, is_small) in [
+            (submitted, true),
+            (released(true), true),
+            (released(false), false),
+        ] {
+            schedule.clear();
+            schedule.on_record(now, &record, |_| is_small);
+            assert_eq!(schedule.due(), Some(now), "{record:?}");
+        }
+    }
+}

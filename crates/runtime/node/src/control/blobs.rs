@@ -92,7 +92,7 @@ async fn get_batch(server: &ControlServer, ids: Vec<BlobId>) -> Answer<Chunks> {
         let mut size = BatchSize::default();
         for id in ids {
             let absent = || unreadable(&store, id, &io::ErrorKind::NotFound.into());
-            let len = store.len(id).ok_or_else(absent)?;
+            let len = store.readable_len(id).ok_or_else(absent)?;
             if !size.has_room(len) {
                 return Err(Batch::too_large());
             }

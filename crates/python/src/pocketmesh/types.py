@@ -548,6 +548,11 @@ class OwnShare(TypedDict):
     usage: list[FriendUsage]
 
 
+class PackedFile(TypedDict):
+    len: int
+    name: str
+
+
 class Passage1(TypedDict):
     text: str
 
@@ -1916,6 +1921,7 @@ class Snapshot(TypedDict):
 
 class Source(TypedDict):
     blob: BlobId
+    files: NotRequired[list[PackedFile]]
     len: int
     name: str
 

@@ -20,18 +20,19 @@ OPEN, JOIN, TRY = (it.split("#")[0].strip() for it in re.findall(r"```sh\n(.*?)`
 
 
 class Testnet:
-    """The processes of `testnet --open` on a public server."""
+    """The processes of `testnet --open` on a host, by default a public server."""
 
     __test__ = False
 
-    def __init__(self, lab, *flags):
+    def __init__(self, lab, *flags, host=None, name=None):
         self.lab, self.flags = lab, flags
-        self.host = lab.server(CABLE)
+        self.host = host or lab.server(CABLE)
+        self.line = OPEN.replace("--open", f"--open {name}") if name else OPEN
         self.start()
 
     def start(self):
         home = self.lab.folder / f"host-{self.host.ip}"
-        words = [BINARY, "--json", "--data-dir", home, *OPEN.split()[1:], *self.flags]
+        words = [BINARY, "--json", "--data-dir", home, *self.line.split()[1:], *self.flags]
         self.process = self.lab.spawn(self.host, *words)
         self.ready = json.loads(self.process.stdout.readline())
 
@@ -78,6 +79,22 @@ def test_newcomers_join_by_the_printed_line_and_go_on_without_the_first_host(lab
     first.start()
     assert (first.ready["join"], first.ids()) == (line, peers)
     Member(lab, lab.home(CABLE)).types(line)
+
+
+def test_the_line_of_a_laptop_with_docker_works_next_door_and_over_ipv6(lab):
+    both = CABLE._replace(has_ipv6=True)
+    router = lab.router(both)
+    laptop = router.plug()
+    laptop.sh("ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+    router.sh("nft insert rule inet filter through meta nfproto ipv6 accept")
+    testnet = Testnet(lab, "--peers", "2", host=laptop)
+    assert {it.split("/")[2] for it in testnet.ready["bootstrap"]} == {laptop.ip, laptop.ipv6}
+    next_door = router.plug()
+    next_door.sh("echo 1 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6")
+    for host in (next_door, lab.home(both)):
+        newcomer = Member(lab, host)
+        newcomer.types(testnet.ready["join"])
+        assert newcomer.neighbours() & testnet.ids()
 
 
 STEPS = """

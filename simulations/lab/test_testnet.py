@@ -122,6 +122,19 @@ def peers_of(testnet: Testnet) -> list[Peer]:
     return peers
 
 
+def test_behind_the_nat_of_a_cloud_all_peers_are_reachable_by_name(lab):
+    router = lab.router(CABLE)
+    server = router.plug()
+    router.forward_ports(server)
+    (lab.folder / "hosts").write_text(f"127.0.0.1 localhost\n{router.ip} testnet.example.org\n")
+    lab.mount("--bind", lab.folder / "hosts", "/etc/hosts")
+    testnet = Testnet(lab, "--peers", "3", host=server, name="testnet.example.org")
+    assert {it.reach()["nat"] for it in peers_of(testnet)} == {"open"}
+    newcomer = Member(lab, lab.home(DSL))
+    newcomer.types(testnet.ready["join"])
+    until(lambda: newcomer.direct_peers() == testnet.ids())
+
+
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_the_host_runs_two_steps_while_a_laptop_is_off(lab: Lab, is_killed: bool) -> None:
     testnet = Testnet(lab, "--peers", "3")

@@ -37,7 +37,7 @@ pub async fn run(context: &Context, args: Testnet) -> Outcome {
     if args.chain {
         test_tokens::require()?;
     }
-    let opening = opening(&args)?;
+    let opening = opening(&args).await?;
     // Its peers and their chain have to be the same ones at the next start.
     let lasting = opening
         .as_ref()
@@ -66,12 +66,13 @@ pub async fn run(context: &Context, args: Testnet) -> Outcome {
 }
 
 /// Where the peers listen, if others may join.
-fn opening(args: &Testnet) -> Result<Option<Opening>, Error> {
+async fn opening(args: &Testnet) -> Result<Option<Opening>, Error> {
     let Some(host) = &args.open else {
         return Ok(None);
     };
-    let opening = Opening {
+    let mut opening = Opening {
         host: host.clone(),
+        ips: Vec::new(),
         port: args.port,
         bootstrap: args.bootstrap.clone(),
     };
@@ -91,7 +92,20 @@ fn opening(args: &Testnet) -> Result<Option<Opening>, Error> {
         let message = format!("strangers cannot use this machine: {}", unsealed::RISK);
         return Err(Error::failed(message));
     }
+    if let Some(name) = host.as_ref().filter(|it| it.parse::<IpAddr>().is_err()) {
+        opening.ips = resolve(name).await?;
+    }
     Ok(Some(opening))
+}
+
+/// The public IPv4 addresses of a name. On its own machine, it may also lead to a private one.
+async fn resolve(name: &str) -> Result<Vec<Ipv4Addr>, Error> {
+    let found = tokio::net::lookup_host((name, 0)).await.map_err(|error| {
+        Error::failed(format!("cannot find the address of {name}: {error}"))
+            .advise("check the name, or give --open this machine's public address")
+    })?;
+    let ips = found.filter_map(|it| address::outer_ip(&it.ip().to_string()).ok());
+    Ok(ips.collect())
 }
 
 /// Serves the chain, and lets all peers join it.

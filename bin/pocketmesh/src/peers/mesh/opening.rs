@@ -1,12 +1,14 @@
 //! Where the peers of a mesh listen that other machines may join.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The addresses of an open testnet. They stay the same from start to start.
 #[derive(Debug, Clone)]
 pub struct Opening {
     /// The name or the address by which others reach this machine, if the person has given one.
     pub host: Option<String>,
+    /// The public addresses of this name, behind which a router may translate.
+    pub ips: Vec<Ipv4Addr>,
     /// The port of the first peer. The others follow it.
     pub port: u16,
     /// Peers of the same testnet on other machines.
@@ -45,8 +47,12 @@ impl Opening {
         Some(format!("/{kind}/{host}/tcp/{}", self.port_of(index)))
     }
 
-    /// The value of a peer's setting `announce`.
+    /// The value of a peer's setting `announce`. In an open mesh, peers pass on no names.
     pub fn announced(&self, index: usize) -> Option<String> {
-        Some(format!("{}:{}", self.host.as_ref()?, self.port_of(index)))
+        let port = self.port_of(index);
+        let named = format!("{}:{port}", self.host.as_ref()?);
+        let numeric = self.ips.iter().map(|ip| format!("{ip}:{port}"));
+        let all = [named].into_iter().chain(numeric);
+        Some(serde_json::Value::from_iter(all).to_string())
     }
 }

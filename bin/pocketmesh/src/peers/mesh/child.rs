@@ -181,6 +181,8 @@ fn spawn(
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--data-dir").arg(dir);
     command.args(["--json", "daemon", "--no-mdns", "--until-stdin-ends"]);
+    // At idle priority, any busy program of this machine would leave the workers no time.
+    command.arg("--dedicated");
     if let Some(opening) = &setup.opening {
         command.args(
             opening
@@ -195,8 +197,7 @@ fn spawn(
                 .map(|it| format!("--bootstrap={it}")),
         );
     } else {
-        // All share this machine, where the requester's checks would leave the workers no time.
-        command.args(["--dedicated", "--listen", "/ip4/127.0.0.1/tcp/0"]);
+        command.args(["--listen", "/ip4/127.0.0.1/tcp/0"]);
     }
     if setup.has_quic {
         command.args(["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"]);

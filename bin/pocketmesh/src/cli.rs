@@ -44,7 +44,7 @@ use std::path::PathBuf;
 pub use support::Support;
 pub use testnet::{Cheats, Demo, Newcomer, Testnet};
 
-/// Pool computers, back up files and share AI models, without a central server
+/// Run programs on a mesh of computers and phones, with checked results and without a server
 #[derive(Parser)]
 #[command(
     name = "pocketmesh",
@@ -291,7 +291,7 @@ pub enum Command {
     /// Check whether this release can take over the data folder
     #[command(subcommand)]
     Upgrade(Upgrade),
-    /// Run several peers on this machine until it is stopped; with --open, others can join them
+    /// Run several peers on this machine; with --open, others can join them
     Testnet(Testnet),
     /// Start local peers, render an image, and catch a cheating worker
     Demo(Demo),

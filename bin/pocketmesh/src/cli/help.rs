@@ -9,9 +9,15 @@ type Group = (&'static str, &'static [&'static str]);
 
 /// What `-h` shows, in the order in which a newcomer needs it.
 const FIRST_STEPS: &[Group] = &[
-    ("Get started", &["demo", "mesh", "invite", "join", "status"]),
-    ("Use the mesh", &["run", "job", "storage", "chat"]),
-    ("Look after this device", &["daemon", "grants", "doctor"]),
+    (
+        "Compute on the open mesh",
+        &["demo", "testnet", "join", "run", "job"],
+    ),
+    (
+        "Share with people you know",
+        &["mesh", "invite", "storage", "chat"],
+    ),
+    ("Look after this device", &["status", "grants", "doctor"]),
 ];
 
 const AFTER_FIRST_STEPS: &str = "`pocketmesh --help` lists all commands.";

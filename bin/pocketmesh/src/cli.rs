@@ -221,6 +221,7 @@ pub enum Command {
     },
     /// Run a Python script or a WebAssembly program on the mesh
     #[command(after_help = help::RUN_EXAMPLES, help_template = help::EXAMPLES_FIRST)]
+    #[command(mut_args = help::hide_unusual)]
     Run(Box<Run>),
     /// Run one task of a program on this machine, exactly as a worker would
     ///

@@ -1,6 +1,6 @@
 //! The parts of the help that clap cannot write: the groups of commands, and the examples.
 
-use clap::Command;
+use clap::{Arg, Command};
 use pocketmesh_cli::format::fold;
 use std::{ffi::OsString, io};
 
@@ -109,7 +109,20 @@ pub const RUN_EXAMPLES: &str = "\
   # In the background, and only on your own devices
   pocketmesh run builtin:wordcount -i book.txt --detach --fleet-only
 
-They need a daemon, and offer to start one.";
+They need a daemon, and offer to start one.
+`pocketmesh run --help` lists all flags.";
+
+/// The flags that `run -h` shows, besides those of every command.
+const USUAL_RUN_FLAGS: &[&str] = &[
+    "input", "split", "range", "rows", "reduce", "send", "return", "output", "native", "detach",
+];
+
+/// Leaves a flag of `run` to the long help, unless a first job may need it.
+pub fn hide_unusual(arg: Arg) -> Arg {
+    let long = arg.get_long();
+    let is_unusual = long.is_some_and(|it| !USUAL_RUN_FLAGS.contains(&it));
+    arg.hide_short_help(is_unusual)
+}
 
 /// Makes the help of `root` list commands in groups: all of them if `args` ask for the long help.
 pub fn overview(root: Command, args: &[OsString]) -> Command {

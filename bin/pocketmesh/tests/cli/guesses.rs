@@ -138,3 +138,12 @@ fn the_short_help_has_twelve_commands() {
         "{help}"
     );
 }
+
+#[test]
+fn the_short_help_of_run_has_fifteen_flags() {
+    let help = Place::new().ok(&["run", "-h"]);
+    let (_, options) = help.split_once("Options:").expect("options");
+    let starts = ["  -", "      --"];
+    let is_flag = |line: &&str| starts.iter().any(|it| line.starts_with(it));
+    assert_eq!(options.lines().filter(is_flag).count(), 15, "{help}");
+}

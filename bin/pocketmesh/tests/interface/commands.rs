@@ -4,13 +4,18 @@ use super::{REQUIRES, assert_kept, breaks};
 use crate::program::Place;
 use serde_json::{Value, json};
 
-/// The short help, with one line for each entry.
+/// The help, with one line for each entry.
 fn help(place: &Place, path: &str) -> String {
-    // At the top, `-h` lists only the first steps.
-    let flag = if path == "pocketmesh" { "--help" } else { "-h" };
+    // For these two, `-h` lists only what a newcomer needs.
+    let is_shortened = matches!(path, "pocketmesh" | "pocketmesh run");
+    let flag = if is_shortened { "--help" } else { "-h" };
     let words = Vec::from_iter(path.split(' ').skip(1).chain([flag]));
     let output = place.command(&words).env("COLUMNS", "10000").output();
-    String::from_utf8(output.expect("it runs").stdout).expect("text")
+    let text = String::from_utf8(output.expect("it runs").stdout).expect("text");
+    // The long help has each entry's paragraphs below it.
+    let indent = " ".repeat(10);
+    text.replace(&format!("\n\n{indent}"), "  ")
+        .replace(&format!("\n{indent}"), "  ")
 }
 
 /// Describes one command, and names those below it.

@@ -30,7 +30,12 @@ export const nano = (atto: string) => Number(atto) / ATTO_PER_NANO;
 
 export const credits = (atto: string) => number(nano(atto));
 
+/** Less than an hour is given in minutes or seconds. */
 export function quantity({ amount, unit }: Quantity): string {
+  const smaller = unit.replace(/minutes$/, "seconds").replace(/hours$/, "minutes");
+  if (smaller !== unit && amount > 0 && amount < 1) {
+    return quantity({ amount: amount * 60, unit: smaller });
+  }
   if (amount < 1e-6) return `under 0.000001 ${unit}`;
   const digits = threeDigits.format(amount);
   return `${digits} ${digits === "1" ? unit.replace(/s\b/, "") : unit}`;

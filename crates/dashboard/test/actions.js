@@ -110,11 +110,11 @@ for (const width of [390, 1280]) {
 
     await ana.cli("support", "founder", "--share", "10");
     await Promise.all(devices.map((device) => device.cli("run", ...PRIMES)));
-    await see("core-hours given", project);
-    await see("core-hours", row("Given to you", "ana/laptop"));
+    await see(/core-\w+ given/, project);
+    await see(/\d core-\w+/, row("Given to you", "ana/laptop"));
     await visit("Hours given");
-    await see("core-hours", row("Given to others", "ana/laptop"));
-    await see("core-hours", row("Given to you", "ana/laptop"));
+    await see(/\d core-\w+/, row("Given to others", "ana/laptop"));
+    await see(/\d core-\w+/, row("Given to you", "ana/laptop"));
     await review("gifts");
   });
 

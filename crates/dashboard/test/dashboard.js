@@ -415,7 +415,7 @@ step("the device names its client, and its earnings add up to those in the ledge
     deadline.throwIfAborted();
     await visit("Credit");
     await visit("Earnings");
-    await see("core-hours", card("By day"));
+    await see(/\d core-\w+/, card("By day"));
     amounts = (await page.locator("data").evaluateAll((all) => all.map((it) => it.value))).map(
       BigInt,
     );

@@ -259,13 +259,25 @@ pub fn day(time: UnixTime) -> String {
     utc(time).split(' ').take(1).collect()
 }
 
-/// An amount to three significant digits, and its unit.
+/// An amount to three significant digits, and its unit. Less than an hour is given in minutes or
+/// seconds.
 pub fn with_unit(Quantity { amount, unit }: &Quantity) -> String {
-    if *amount == 1.0 {
+    let minutes = amount * 60.0;
+    match unit.strip_suffix("hours") {
+        Some(of) if minutes > 0.0 && minutes < 1.0 => {
+            in_unit(minutes * 60.0, &format!("{of}seconds"))
+        }
+        Some(of) if (1.0..60.0).contains(&minutes) => in_unit(minutes, &format!("{of}minutes")),
+        _ => in_unit(*amount, unit),
+    }
+}
+
+fn in_unit(amount: f64, unit: &str) -> String {
+    if amount == 1.0 {
         let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
         return format!("1 {}", Vec::from_iter(singular).join(" "));
     }
-    if *amount > 0.0 && *amount < 1e-6 {
+    if amount > 0.0 && amount < 1e-6 {
         return format!("under 0.000001 {unit}");
     }
     let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
@@ -491,6 +503,9 @@ mod tests {
         assert_eq!(text(1.0, "site-hours"), "1 site-hour");
         assert_eq!(text(1.0, "GiB-days kept"), "1 GiB-day kept");
         assert_eq!(text(2.0, "rounds"), "2 rounds");
-        assert_eq!(text(1e-9, "core-hours"), "under 0.000001 core-hours");
+        assert_eq!(text(1e-9, "gigafuel"), "under 0.000001 gigafuel");
+        assert_eq!(text(0.000_908, "core-hours"), "3.27 core-seconds");
+        assert_eq!(text(0.25, "core-hours"), "15 core-minutes");
+        assert_eq!(text(0.0, "core-hours"), "0 core-hours");
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     run::lines::{ID_DIGITS, row},
-    summary::trust,
+    summary::{gain, trust},
 };
 use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise, Spending};
 use pocketmesh_cli::format::{
@@ -112,11 +112,15 @@ impl Forecast {
             let has_other_tasks = self.has_other_tasks(estimate);
             self.whole_ms = Some(whole_ms(&estimate));
             match self.task_us.replace(estimate.task_us) {
-                None => lines.extend([
-                    row("task", format!("about {}", task(&estimate))),
-                    row("expect", time(&estimate)),
-                    row("", cost(&estimate, spending)),
-                ]),
+                None => {
+                    lines.extend([
+                        row("task", format!("about {}", task(&estimate))),
+                        row("expect", time(&estimate)),
+                        row("", cost(&estimate, spending)),
+                    ]);
+                    let why = gain::why_little(&estimate, promise);
+                    lines.extend(why.iter().map(|line| row("", line)));
+                }
                 Some(before) if has_other_tasks => {
                     lines.push(row("expect", changed_time(&estimate, before)));
                 }

@@ -198,6 +198,31 @@ fn a_job_that_misses_its_target_states_the_bound_for_a_clique() {
 }
 
 #[test]
+fn a_forecast_of_little_gain_says_why_and_what_would_help() {
+    let estimate = Estimate {
+        here_ms: 120_000,
+        mesh_ms: Some(114_000),
+        strangers_ms: 60_000,
+        ..ALONE
+    };
+    for (regime, executions, cause, remedy) in [
+        (Regime::Middle, 2.8, "about 2.8 times", "other addresses"),
+        (Regime::Small, 2.0, "repeats every task", "shorter tasks"),
+        (Regime::Big, 1.1, "few cores", "more devices"),
+    ] {
+        let promise = Promise {
+            executions,
+            ..promise(regime, 0.001)
+        };
+        let job = job(100, regime, estimate);
+        let lines = Forecast::default().update(&job, &promise, &spending(None, None, 0));
+        assert!(lines[3].contains(cause), "{lines:?}");
+        assert!(lines[4].contains(remedy), "{lines:?}");
+        assert_fits(&lines);
+    }
+}
+
+#[test]
 fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
     let lines = |regime, alone_ms| {
         let begun = job(100, regime, ALONE);

@@ -1,6 +1,6 @@
-//! Says how much sooner a job has ended than on this device alone, and why not sooner.
+//! Says how much sooner a job ends than on this device alone, and why not sooner.
 
-use pocketmesh_api::{CheckedBy, JobSummary};
+use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise};
 use pocketmesh_cli::format::quantity::about;
 use pocketmesh_types::Regime;
 use std::time::Duration;
@@ -44,6 +44,33 @@ pub fn lines(job: &JobSummary) -> Vec<String> {
         lines.push(advice(job, repeated).into());
     }
     lines
+}
+
+/// Why others will speed a job up only a little, and what would help. Empty if the gain is larger.
+pub fn why_little(estimate: &Estimate, promise: &Promise) -> Vec<String> {
+    let alone = Duration::from_millis(estimate.here_ms);
+    let is_little = |mesh_ms| alone < Duration::from_millis(mesh_ms).mul_f64(SPEEDUP_ENOUGH);
+    if alone < ALONE_MIN || estimate.strangers_ms == 0 || !estimate.mesh_ms.is_some_and(is_little) {
+        return Vec::new();
+    }
+    let runs = promise.executions;
+    let repeats = format!("each task runs about {runs:.1} times, to check it");
+    let (cause, remedy) = match promise.regime {
+        _ if 1.0 - 1.0 / runs < REPEATED_MANY => (
+            "others give few cores, or wait for the data",
+            "more devices or less data would help",
+        ),
+        CheckedBy::Replicas => (&*repeats, "leave out --replicas"),
+        CheckedBy::Audits(Regime::Small) => (
+            "this device repeats every task, to check it",
+            "more and shorter tasks would help, or `pocketmesh trust NAME`",
+        ),
+        CheckedBy::Audits(_) => (
+            &*repeats,
+            "more devices at other addresses would help, or `pocketmesh trust NAME`",
+        ),
+    };
+    vec![format!("little gain: {cause}"), remedy.into()]
 }
 
 fn advice(job: &JobSummary, repeated: f64) -> &'static str {

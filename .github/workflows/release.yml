@@ -1,9 +1,11 @@
-# Publishes a release when its tag is pushed. It has never run: actionlint is its only check.
+# Publishes a release when its tag is pushed. Started by hand, it only builds and checks the packages.
+# It has never run: actionlint is its only check.
 name: release
 
 on:
   push:
     tags: ['v[0-9]+.[0-9]+.[0-9]+']
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -17,6 +19,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Compare the tag with the version
+        if: github.event_name == 'push'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Install the tools
         run: |
@@ -35,6 +38,7 @@ jobs:
   # Apart from the build, so that no dependency's build script runs with the right to publish.
   publish:
     needs: build
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     environment: release
     permissions:

@@ -223,12 +223,6 @@ check-install *ways:
 check-macos:
     bin/pocketmesh/dist/check-macos
 
-# Whether the code compiles for Android's own target. Needs `pip install ziglang`, but no NDK.
-check-android *args:
-    rustup target add aarch64-linux-android
-    CC_aarch64_linux_android="$PWD/bin/pocketmesh/dist/android-cc" AR_aarch64_linux_android=ar \
-        cargo check --release --locked --bin pocketmesh --target aarch64-linux-android "$@"
-
 # A phone's night in the jail, in a quarter of an hour. Needs root, nftables and runit.
 night: (lab "test_night.py")
 

@@ -22,7 +22,7 @@ use pocketmesh_io::spawn;
 use pocketmesh_node::{LoopError, Options, Ready, RunError, WrapExecutor};
 use pocketmesh_sandbox::sabotage::{Sabotage, Saboteur};
 use pocketmesh_store::LogFile;
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::json;
@@ -176,7 +176,7 @@ fn protect_memory() {
         maximum: Some(0),
     };
     let limited = setrlimit(Resource::Core, nothing);
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(target_os = "linux")]
     let limited = limited.and_then(|()| set_dumpable_behavior(DumpableBehavior::NotDumpable));
     if let Err(error) = limited {
         tracing::warn!(%error, "could not protect the daemon's memory from other programs of this \

@@ -84,7 +84,7 @@ pub fn cpu_s(pid: u32) -> Result<f64> {
 
 /// The executors of a killed worker must stay our descendants, or their processor time would count
 /// as that of others.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 pub fn keep_descendants() -> Result<()> {
     use rustix::process::{getpid, set_child_subreaper};
 
@@ -92,7 +92,7 @@ pub fn keep_descendants() -> Result<()> {
 }
 
 /// Other systems have no `/proc` either, from which the figures come.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 pub fn keep_descendants() -> Result<()> {
     anyhow::bail!("the benchmarks need Linux")
 }

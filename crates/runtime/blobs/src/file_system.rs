@@ -7,7 +7,7 @@ use std::{fs::File, io, path::Path};
 #[derive(Debug)]
 pub struct FileSystem(File);
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 impl FileSystem {
     /// The kinds for which `syncfs` reaches the disk: ext4, XFS, Btrfs, F2FS, overlayfs and tmpfs.
     /// FUSE and some network file systems do not pass it on to their server.
@@ -34,7 +34,7 @@ impl FileSystem {
     }
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 impl FileSystem {
     /// This system has no call that waits for a whole file system.
     pub fn of(_: &Path) -> Option<Self> {

@@ -94,7 +94,7 @@ impl OpenFile for File {
 
     fn sync_and_drop_cache(&mut self) -> io::Result<()> {
         Self::sync_all(self)?;
-        #[cfg(any(target_os = "linux", target_os = "android"))]
+        #[cfg(target_os = "linux")]
         rustix::fs::fadvise(&*self, 0, None, rustix::fs::Advice::DontNeed)?;
         Ok(())
     }
@@ -199,9 +199,9 @@ pub fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()> {
 /// Syncs the file system of `folder`, which is far quicker than syncing thousands of files.
 pub fn sync_all_of(folder: &Path) -> io::Result<()> {
     let folder = File::open(folder)?;
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(target_os = "linux")]
     rustix::fs::syncfs(&folder)?;
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    #[cfg(not(target_os = "linux"))]
     rustix::fs::sync();
     folder.sync_all()
 }

@@ -44,7 +44,7 @@ pub fn has_address_space_for(tasks: usize) -> bool {
 
 /// On ARM64, the engine makes new code visible to all cores with one of these barriers. Android 9
 /// and older forbid them.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 fn can_publish_code() -> bool {
     use rustix::thread::{MembarrierQuery, membarrier_query};
 
@@ -52,7 +52,7 @@ fn can_publish_code() -> bool {
     cfg!(not(target_arch = "aarch64")) || membarrier_query().intersects(barriers)
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 fn can_publish_code() -> bool {
     true
 }

@@ -38,7 +38,7 @@ pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
 
 /// The duty cycle needs a process to stop, and the clock of that process.
 fn cpu_share(sandbox: Sandbox) -> Option<Finding> {
-    let remedy = if cfg!(not(any(target_os = "linux", target_os = "android"))) {
+    let remedy = if cfg!(not(target_os = "linux")) {
         "share fewer cores with `pocketmesh config set provide.cores N`"
     } else if sandbox.executor == SandboxExecutor::InProcess {
         "run `pocketmesh config set sandbox.executor sealed`"

@@ -130,13 +130,13 @@ pub(super) fn as_file(bytes: &[u8]) -> Result<(File, u64), GetError> {
     Ok((file, bytes.len() as u64))
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 fn nameless_file() -> io::Result<File> {
     use rustix::fs::{MemfdFlags, memfd_create};
     Ok(memfd_create("pocketmesh-blob", MemfdFlags::CLOEXEC)?.into())
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 fn nameless_file() -> io::Result<File> {
     tempfile::tempfile()
 }

@@ -254,7 +254,7 @@ fn create(path: &Path) -> io::Result<File> {
 }
 
 /// Opens a file without a name, which disappears when it is closed.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 pub(crate) fn unnamed() -> io::Result<File> {
     let flags = rustix::fs::MemfdFlags::CLOEXEC | rustix::fs::MemfdFlags::ALLOW_SEALING;
     match rustix::fs::memfd_create("pocketmesh", flags) {
@@ -266,7 +266,7 @@ pub(crate) fn unnamed() -> io::Result<File> {
     }
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 pub(crate) fn unnamed() -> io::Result<File> {
     static COUNT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

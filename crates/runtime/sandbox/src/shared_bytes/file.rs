@@ -25,7 +25,7 @@ pub(crate) fn immutable(fill: Fill<'_>) -> io::Result<File> {
     fill(&mut writer)?;
     let file = writer.into_inner()?;
     // A program that has taken over its runner must not change what other runners read.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(target_os = "linux")]
     {
         use rustix::fs::{SealFlags, fcntl_add_seals};
         let seals = SealFlags::WRITE | SealFlags::SHRINK | SealFlags::GROW | SealFlags::SEAL;

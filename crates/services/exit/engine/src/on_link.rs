@@ -3,16 +3,16 @@
 //! The kernel is asked anew for each connection, so the answer is never stale. Netlink shows all
 //! routing tables, whereas `/proc/net/route` has only the main one, and Android hides it.
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 pub use netlink::networks;
 
 /// An exit that does not know its own network goes nowhere.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(target_os = "linux"))]
 pub async fn networks() -> std::io::Result<Vec<ipnet::IpNet>> {
     Err(std::io::ErrorKind::Unsupported.into())
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 mod netlink {
     use futures::TryStreamExt;
     use ipnet::IpNet;

@@ -13,7 +13,7 @@ pub(super) struct ProcessClock(libc::clockid_t);
 
 impl ProcessClock {
     /// The clock of a child. `None` if the system has none.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(target_os = "linux")]
     #[expect(unsafe_code, reason = "no crate offers a safe call for it")]
     pub(super) fn of(child: &Child) -> Option<Self> {
         let process = libc::pid_t::try_from(child.id()).ok()?;
@@ -23,7 +23,7 @@ impl ProcessClock {
         (error == 0).then_some(Self(clock))
     }
 
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    #[cfg(not(target_os = "linux"))]
     pub(super) fn of(_: &Child) -> Option<Self> {
         None
     }

@@ -211,7 +211,7 @@ pub async fn check(parts: &[Part<'_>]) -> Vec<bool> {
 pub async fn sync(parts: &[Part<'_>]) -> io::Result<()> {
     let files = Vec::from_iter(parts.iter().map(|part| part.temporary.clone()));
     blocking(move || {
-        #[cfg(any(target_os = "linux", target_os = "android"))]
+        #[cfg(target_os = "linux")]
         if files.len() > SYNCS_MAX {
             return sync_file_systems(&files);
         }
@@ -221,10 +221,10 @@ pub async fn sync(parts: &[Part<'_>]) -> io::Result<()> {
 }
 
 /// For more files, it is faster to sync all of their file system.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 const SYNCS_MAX: usize = 16;
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(target_os = "linux")]
 fn sync_file_systems(files: &[PathBuf]) -> io::Result<()> {
     use std::{collections::HashSet, os::unix::fs::MetadataExt};
     let mut devices = HashSet::new();

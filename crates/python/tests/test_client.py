@@ -130,3 +130,29 @@ def test_a_stream_that_is_cut_raises_and_its_job_survives(tmp_path: Path) -> Non
         list(stream)
     with lone_daemon(folder):
         assert job.describe()["summary"]["state"] == "waiting"
+
+
+@pytest.mark.parametrize("split", ["file", {"lines": 2}])
+def test_small_inputs_share_uploads_and_give_the_tasks_of_separate_ones(
+    data_dir, tmp_path, monkeypatch, split
+):
+    (tmp_path / "small.txt").write_bytes(b"no end of line")
+    large = b"x" * (256 << 10) + b"\n"
+    inputs = [b"a\nb\nc", b"", tmp_path / "small.txt", large, *[b"same\n"] * 50]
+    client = Client(data_dir)
+    uploads = []
+    upload = client.upload
+    monkeypatch.setattr(client, "upload", lambda data: uploads.append(data) or upload(data))
+
+    def run():
+        uploads.clear()
+        job = client.submit("builtin:kernels", ["data"], inputs=inputs, split=split)
+        stdout = job.result().stdout
+        outputs = client._send("GET", f"/v1/jobs/{job.id}/outputs").content
+        return len(uploads), stdout, outputs
+
+    count, *packed = run()
+    assert count == 3
+    assert b'"small.txt"' in packed[1]
+    monkeypatch.setattr("pocketmesh._packs.SMALL_BYTES_MAX", -1)
+    assert run() == (len(inputs), *packed)

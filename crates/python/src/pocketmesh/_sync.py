@@ -12,6 +12,7 @@ import httpx
 from . import types
 from ._errors import JobFailed
 from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
+from ._packs import sources_of
 from ._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
 
 
@@ -100,10 +101,7 @@ class Client:
         if indices is not None:
             job["input"] = {"range": {"start": indices.start, "end": indices.stop}}
         if inputs is not None:
-            sources = [
-                self._file(data, name=name_of(data, f"inputs[{position}]"))
-                for position, data in enumerate(inputs)
-            ]
+            sources = [self._file(it.data, **it.fields) for it in sources_of(inputs)]
             job["input"] = {"split": {"sources": sources, "split": split, "header": header}}
         if check is not None:
             job["check"] = self._program(check)
@@ -157,7 +155,7 @@ class Client:
             return str(ids[program])
         return (self.upload(program))["id"]
 
-    def _file(self, data: Data, **fields: str) -> dict[str, object]:
+    def _file(self, data: Data, **fields: object) -> dict[str, object]:
         blob = self.upload(data)
         return {**fields, "blob": blob["id"], "len": blob["len"]}
 

@@ -1,5 +1,6 @@
 """The client for asyncio. The blocking one is generated from this file."""
 
+import io
 import os
 import warnings
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -133,7 +134,7 @@ class AsyncClient:
 
     async def download(self, blob: str) -> bytes:
         """Returns the bytes of the blob with this id."""
-        return (await self._send("GET", f"/v1/blobs/{blob}")).content
+        return await self._bytes(f"/v1/blobs/{blob}")
 
     async def get(self, path: str) -> Any:
         """Returns the JSON answer to any GET request of the API, such as `/v1/wallet`."""
@@ -163,6 +164,14 @@ class AsyncClient:
         async with self._open(method, path, **request) as response:
             await response.aread()
             return response
+
+    async def _bytes(self, path: str) -> bytes:
+        """httpx would keep all chunks until it joins them, and so hold the answer twice."""
+        whole = io.BytesIO()
+        async with self._open("GET", path) as response:
+            async for chunk in response.aiter_bytes():
+                whole.write(chunk)
+        return whole.getvalue()
 
     async def _lines(self, path: str) -> AsyncIterator[Any]:
         lines = JsonLines()
@@ -215,14 +224,14 @@ class AsyncJob:
         report = await self._client.get(f"/v1/jobs/{self.id}/report")
         if not partial:
             refuse_retractions(report)
-        stdout = await self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
+        stdout = await self._client._bytes(f"/v1/jobs/{self.id}/stdout")
         if report["files"] == 0:
             await self._client.post(f"/v1/jobs/{self.id}/fetched")
-        return Result(stdout.content, report)
+        return Result(stdout, report)
 
     async def output(self, index: int) -> bytes:
         """Returns the standard output of one task that has a result."""
-        return (await self._client._send("GET", f"/v1/jobs/{self.id}/tasks/{index}/stdout")).content
+        return await self._client._bytes(f"/v1/jobs/{self.id}/tasks/{index}/stdout")
 
     def files(self) -> AsyncIterator[types.TaskFiles]:
         """Lists the files that the tasks of an ended job left under /out. Each is a blob."""

@@ -1,5 +1,6 @@
 """The blocking client. Generated from `_async.py`."""
 
+import io
 import os
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -133,7 +134,7 @@ class Client:
 
     def download(self, blob: str) -> bytes:
         """Returns the bytes of the blob with this id."""
-        return (self._send("GET", f"/v1/blobs/{blob}")).content
+        return self._bytes(f"/v1/blobs/{blob}")
 
     def get(self, path: str) -> Any:
         """Returns the JSON answer to any GET request of the API, such as `/v1/wallet`."""
@@ -163,6 +164,14 @@ class Client:
         with self._open(method, path, **request) as response:
             response.read()
             return response
+
+    def _bytes(self, path: str) -> bytes:
+        """httpx would keep all chunks until it joins them, and so hold the answer twice."""
+        whole = io.BytesIO()
+        with self._open("GET", path) as response:
+            for chunk in response.iter_bytes():
+                whole.write(chunk)
+        return whole.getvalue()
 
     def _lines(self, path: str) -> Iterator[Any]:
         lines = JsonLines()
@@ -214,14 +223,14 @@ class Job:
         report = self._client.get(f"/v1/jobs/{self.id}/report")
         if not partial:
             refuse_retractions(report)
-        stdout = self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
+        stdout = self._client._bytes(f"/v1/jobs/{self.id}/stdout")
         if report["files"] == 0:
             self._client.post(f"/v1/jobs/{self.id}/fetched")
-        return Result(stdout.content, report)
+        return Result(stdout, report)
 
     def output(self, index: int) -> bytes:
         """Returns the standard output of one task that has a result."""
-        return (self._client._send("GET", f"/v1/jobs/{self.id}/tasks/{index}/stdout")).content
+        return self._client._bytes(f"/v1/jobs/{self.id}/tasks/{index}/stdout")
 
     def files(self) -> Iterator[types.TaskFiles]:
         """Lists the files that the tasks of an ended job left under /out. Each is a blob."""

@@ -11,8 +11,9 @@ use std::{
 /// Each one takes a mount. If there are more, the whole folder counts as private.
 const FOUND_MAX: usize = 200;
 
-/// The files and folders below `root` that this user may read, and others may not. It leaves out the
-/// `settled` folders.
+/// The files and folders below `root` that this user may read, and others may not. It adds the
+/// folders to which this user may write, because such a file could appear there while a task runs.
+/// It leaves out the `settled` folders.
 pub fn below(root: &Path, settled: &[PathBuf]) -> Vec<PathBuf> {
     let is_settled = |path: &Path| settled.iter().any(|folder| path.starts_with(folder));
     let mut found = Vec::new();
@@ -22,6 +23,10 @@ pub fn below(root: &Path, settled: &[PathBuf]) -> Vec<PathBuf> {
         open.push(root.to_owned());
     }
     while let Some(folder) = open.pop() {
+        if access(&folder, Access::WRITE_OK).is_ok() {
+            found.push(folder);
+            continue;
+        }
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let path = entry.path();
             let Some(about) = entry.metadata().ok().filter(|_| !is_settled(&path)) else {

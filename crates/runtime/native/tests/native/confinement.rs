@@ -14,7 +14,7 @@ use std::{
     net::TcpListener,
     os::{
         linux::net::SocketAddrExt,
-        unix::fs::symlink,
+        unix::fs::{OpenOptionsExt, symlink},
         unix::net::{SocketAddr, UnixDatagram, UnixListener},
     },
     path::Path,
@@ -134,11 +134,6 @@ fn attempt_all() {
         network: true,
         ..device.loan()
     };
-    // Before any task with this loan, whose namespaces would serve the next ones for a second.
-    let install = "cd /usr/local/src; echo secret | tee file >public; mkdir -m 700 folder; \
-                   cp file folder; chmod 600 file; chmod 644 public; umask 022; \
-                   mkdir -p many/deep; cp -p file many/deep; cd many; seq 3000 | xargs touch";
-    device.run(device.task(install, None)).unwrap();
     let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
     device.run(device.task(&pool, Some(loan.clone()))).unwrap();
     device
@@ -156,6 +151,29 @@ fn attempt_all() {
             .expect_err(attempt);
         device.run(device.task(&line, None)).expect(attempt);
     }
+}
+
+pub fn a_private_file_that_appears_while_a_task_runs_stays_hidden() {
+    let device = Device::new();
+    let late = "/usr/local/src/open/late";
+    let line = format!("echo up; until test -e $ROOT/lent/go; do sleep 0.05; done; cat {late}");
+    let task = device.task(&line, Some(device.loan()));
+    device.runner.submit(1, Lane::Members, task);
+    wait_until(|| {
+        let news = device.runner.take_news();
+        news.iter().any(|(_, it)| it.stdout.1 == b"up\n")
+    });
+    let mut options = File::options();
+    let file = options.write(true).create_new(true).mode(0o600).open(late);
+    file.unwrap().write_all(b"secret\n").unwrap();
+    fs::write(device.path("lent/go"), "").unwrap();
+    let ended = device.done.recv_timeout(PATIENCE).unwrap().1.unwrap();
+    assert_eq!(ended.outcome.exit, Exit::Code(1));
+
+    let mut loan = device.loan();
+    loan.folders.push("/usr/local/src/open".into());
+    let said = device.run(device.task(&line, Some(loan))).unwrap();
+    assert_eq!(said, "up\nsecret\n");
 }
 
 pub fn a_task_has_what_its_loan_names() {

@@ -21,7 +21,18 @@ while read -r path; do mount --bind disk "$path"; done <>mounts &
 # A daemon leaves 256 MiB of any disk free.
 mkdir small
 mount -t tmpfs -o size=272m,mode=777 none small
-# There the tests can install a program with its password.
-mount -t tmpfs -o mode=777 none /usr/local/src
+# A program with its password. The tests own all of it, and may write only to `open`.
+mount -t tmpfs none /usr/local/src
+(
+  cd /usr/local/src
+  umask 022
+  mkdir -p folder many/deep open
+  echo secret | tee public file folder/file >many/deep/file
+  seq -f many/%g 3000 | xargs touch
+  chown -R --reference="$HOME" .
+  chmod 600 file many/deep/file
+  chmod 500 folder
+  chmod 555 . many many/deep
+)
 # A daemon may inherit a descriptor by accident.
 setpriv --inh-caps -all --ambient-caps -all "$@" 9<"$0"

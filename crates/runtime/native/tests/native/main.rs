@@ -52,6 +52,7 @@ fn main() -> ExitCode {
         checkpoints::a_lost_checkpoint_returns_the_task_or_warns_its_owner,
         checkpoints::an_open_file_gets_a_warning_and_a_large_one_fails,
         confinement::each_forbidden_attempt_succeeds_only_unconfined,
+        confinement::a_private_file_that_appears_while_a_task_runs_stays_hidden,
         confinement::a_task_has_what_its_loan_names,
         confinement::a_lent_folder_leaves_a_task_its_unix_sockets,
         confinement::a_task_finds_nothing_of_the_one_before_it,

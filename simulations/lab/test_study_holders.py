@@ -28,7 +28,7 @@ def test_a_round_reads_the_file_as_it_is_then_with_the_holders_codes(lab):
 
 def test_neither_a_copy_nor_a_backup_brings_a_fresh_budget(lab):
     researcher, clinic = lab.peer(), holder(lab, ROWS, "--person", "id", "--epsilon", 1)
-    clinic.cli("backup", lab.folder / "backup")
+    clinic.cli("data-dir", "backup", lab.folder / "backup")
     clinic.file.write_text(ROWS + "100,3000\n")
     terms = TERMS + 'epsilon = 1\nround_time = "1s"'
     invite(researcher, [clinic], "first", terms)
@@ -52,7 +52,7 @@ def test_neither_a_copy_nor_a_backup_brings_a_fresh_budget(lab):
         clinic.kill()
         if is_lost:
             (clinic.home / "journal").unlink()
-        clinic.cli("restore", lab.folder / "backup")
+        clinic.cli("data-dir", "restore", lab.folder / "backup")
         clinic.start()
         assert ("spent is unknown" in clinic.cli("data", "log", "visits").stdout) == is_lost
         assert ("spending is unknown" in clinic.cli("status").stdout) == is_lost

@@ -66,7 +66,7 @@ impl World {
         let backups = &self.nodes[at as usize].backups;
         let chosen = backups.get(self.rng.faults.index(backups.len().max(1)));
         let mut backup = chosen.cloned().unwrap_or_default();
-        // In half of the cases, the old journal is still there for `pocketmesh restore`.
+        // In half of the cases, the old journal is still there for `pocketmesh data-dir restore`.
         if !self.plan.services.is_empty() && self.rng.faults.chance(0.5) {
             let records = self.core.host(at).disk.iter();
             backup

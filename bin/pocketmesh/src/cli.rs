@@ -268,27 +268,9 @@ pub enum Command {
     /// Show or audit the journal of jobs and payments
     #[command(subcommand)]
     Ledger(Ledger),
-    /// Copy the data folder, even while the daemon runs
-    ///
-    /// The copy contains the peer's key, settings, credit, jobs and results. It omits stored files,
-    /// sites and consents, and the command lists these omissions. `restore` restores the copy. To
-    /// back up your own files, use `storage backup` or `storage put`.
-    Backup {
-        /// The destination: a new or empty folder outside the data folder
-        #[arg(value_parser = path())]
-        dir: PathBuf,
-    },
-    /// Restore credit, jobs and results from a copy of the data folder; stop the daemon first
-    ///
-    /// The command keeps the current settings, fleet, spent privacy budgets, storage and sites, and
-    /// the files that you store for others. It withdraws your consent to all studies. Replaced
-    /// files move to `before-restore-NUMBER` in the data folder, so the disk needs room for both
-    /// versions. If the command is interrupted, repeat it.
-    Restore {
-        /// A folder that `backup` has made, in this release or an earlier one; it is not changed
-        #[arg(value_parser = path())]
-        dir: PathBuf,
-    },
+    /// Back up or restore this peer's key, credit and jobs, but not your files
+    #[command(subcommand)]
+    DataDir(DataDir),
     /// Check whether this release can take over the data folder
     #[command(subcommand)]
     Upgrade(Upgrade),
@@ -323,6 +305,32 @@ pub enum Service {
     Status,
     /// Stop the service and remove it; the data folder stays
     Remove,
+}
+
+/// `data-dir`
+#[derive(Debug, Subcommand)]
+pub enum DataDir {
+    /// Copy the data folder, even while the daemon runs
+    ///
+    /// The copy contains the peer's key, settings, credit, jobs and results. It omits stored files,
+    /// sites and consents, and the command lists these omissions. `restore` restores the copy. To
+    /// back up your own files, use `storage backup` or `storage put`.
+    Backup {
+        /// The destination: a new or empty folder outside the data folder
+        #[arg(value_parser = path())]
+        dir: PathBuf,
+    },
+    /// Restore credit, jobs and results from a copy of the data folder; stop the daemon first
+    ///
+    /// The command keeps the current settings, fleet, spent privacy budgets, storage and sites, and
+    /// the files that you store for others. It withdraws your consent to all studies. Replaced
+    /// files move to `before-restore-NUMBER` in the data folder, so the disk needs room for both
+    /// versions. If the command is interrupted, repeat it.
+    Restore {
+        /// A folder that `backup` has made, in this release or an earlier one; it is not changed
+        #[arg(value_parser = path())]
+        dir: PathBuf,
+    },
 }
 
 /// Moving to a new release.

@@ -42,7 +42,7 @@ mod trust;
 mod upgrade;
 mod wallet;
 
-use crate::cli::{Cli, Command, Key, Upgrade};
+use crate::cli::{Cli, Command, DataDir, Key, Upgrade};
 use admission::Section;
 use clap::CommandFactory;
 use pocketmesh_cli::{
@@ -108,8 +108,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Receipts(command) => receipts::dispatch(&context, command).await,
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,
-        Command::Backup { dir } => backup::run(&context, &dir).await,
-        Command::Restore { dir } => restore::run(&context, &dir).await,
+        Command::DataDir(DataDir::Backup { dir }) => backup::run(&context, &dir).await,
+        Command::DataDir(DataDir::Restore { dir }) => restore::run(&context, &dir).await,
         Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,

@@ -127,7 +127,7 @@ fn meaning(group: &Command, path: &str, word: &str) -> Option<String> {
     if let Some((_, line)) = SHORTCUTS.iter().find(|(alias, _)| *alias == typed) {
         return Some((*line).into());
     }
-    // A verb alone does not say what it acts on: `recover` must not mean `restore`.
+    // A verb alone does not say what it acts on: `log` must not mean `job logs`.
     if path.is_empty() {
         return None;
     }

@@ -64,6 +64,11 @@ const HABITS: &[(&[&str], &[&str])] = &[
     (&["commit"], &["storage backup"]),
     (&["cat", "dump", "checkout"], &["storage get"]),
     (&["volume"], &["storage ls"]),
+    (&["backup"], &["storage backup", "data-dir backup"]),
+    (
+        &["restore"],
+        &["storage get --snapshot latest", "data-dir restore"],
+    ),
     (&["backups"], &["storage snapshots"]),
     (&["diff", "storage diff"], &["storage snapshots diff"]),
     (&["find", "storage find"], &["storage ls --recursive"]),
@@ -83,8 +88,7 @@ const HABITS: &[(&[&str], &[&str])] = &[
 /// Our commands whose names mean something else in other programs, and ours for that purpose. An
 /// argument that the command refuses shows the mistake: the one given here, or else any.
 const NAMESAKES: &[(&[&str], &[&str])] = &[
-    (&["backup"], &["storage backup"]),
-    (&["restore"], &["storage get --snapshot latest"]),
+    (&["storage recover"], &["storage get"]),
     (&["stop"], &["job stop", "model stop"]),
     (&["init"], &["mesh create", "storage init"]),
     (&["config --global"], &["config set", "mesh rename"]),

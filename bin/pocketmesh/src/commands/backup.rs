@@ -1,4 +1,4 @@
-//! `backup DIR`: a copy of the data folder, with or without a running daemon.
+//! `data-dir backup DIR`: a copy of the data folder, with or without a running daemon.
 
 use futures::FutureExt;
 use pocketmesh_cli::{
@@ -107,7 +107,7 @@ fn report(context: &Context, dir: &Path, copied: Copied, faults: &[String]) -> R
     let restore = [
         format!("{} stop", context.program),
         format!(
-            "{} restore {}",
+            "{} data-dir restore {}",
             context.program,
             quoted(&dir.to_string_lossy())
         ),

@@ -1,4 +1,4 @@
-//! `restore DIR`: puts a backup in the place of the data folder's credit, jobs and results.
+//! `data-dir restore DIR`: puts a backup in the place of the data folder's credit, jobs and results.
 
 use super::backup::{amount, copy_with_progress, describe, note_faults};
 use pocketmesh_cli::{

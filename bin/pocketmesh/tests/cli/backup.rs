@@ -1,4 +1,4 @@
-//! `backup` without a mesh: where it may write, what it copies, and what a failure leaves.
+//! `data-dir backup` without a mesh: where it may write, what it copies, and what a failure leaves.
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, names, typed};
@@ -21,7 +21,7 @@ fn a_backup_is_a_private_data_folder_with_the_results_of_a_running_daemon() {
     let job = "run {} --range 0..3 -o first -- {index} 100000";
     place.ok(&typed(job, &[&guest("textgen")]));
     fs::create_dir(place.path("copy")).expect("made");
-    let backup = place.run(&["--json", "backup", "copy"]).json();
+    let backup = place.run(&["--json", "data-dir", "backup", "copy"]).json();
     assert!(backup["bytes"].as_u64() > Some(300_000), "{backup}");
     assert_private(&place.path("copy"));
     // Commands for the copy must not reach the daemon of the original.
@@ -47,9 +47,9 @@ fn a_backup_is_a_private_data_folder_with_the_results_of_a_running_daemon() {
 #[test]
 fn a_backup_needs_no_daemon_and_says_how_to_restore() {
     let place = Place::new();
-    place.refuses("backup copy", &["is not initialised"]);
+    place.refuses("data-dir backup copy", &["is not initialised"]);
     place.ok(&["init"]);
-    let ended = place.run(&["backup", "copy"]);
+    let ended = place.run(&["data-dir", "backup", "copy"]);
     assert_contains(ended.succeeds(), "backed up");
     assert_contains(&ended.stderr, "To restore it");
     assert_eq!(place.ok(&["--data-dir", "copy", "id"]), place.ok(&["id"]));
@@ -63,11 +63,14 @@ fn a_backup_goes_neither_into_a_used_folder_nor_into_the_data_folder() {
     symlink("../disk", place.path("home/blobs")).expect("linked");
     symlink("home", place.path("link")).expect("linked");
     for inside in ["home", "home/copy", "link/copy", "disk/copy"] {
-        place.refuses(&format!("backup {inside}"), &["inside the data folder"]);
+        place.refuses(
+            &format!("data-dir backup {inside}"),
+            &["inside the data folder"],
+        );
     }
-    place.ok(&["backup", "copy"]);
-    place.refuses("backup copy", &["is not empty"]);
-    place.refuses("backup none/copy", &["parent folder"]);
+    place.ok(&["data-dir", "backup", "copy"]);
+    place.refuses("data-dir backup copy", &["is not empty"]);
+    place.refuses("data-dir backup none/copy", &["parent folder"]);
 }
 
 #[test]
@@ -77,8 +80,8 @@ fn a_source_in_place_of_the_destination_leads_to_storage_backup() {
     fs::create_dir(place.path("docs")).expect("made");
     place.file("docs/thesis", "mine");
     let advice = ["DIR is the destination", "storage backup`"];
-    place.refuses("backup docs", &advice);
-    place.refuses("backup docs/thesis", &advice);
+    place.refuses("data-dir backup docs", &advice);
+    place.refuses("data-dir backup docs/thesis", &advice);
     assert_eq!(fs::read(place.path("docs/thesis")).expect("kept"), b"mine");
 }
 
@@ -90,7 +93,7 @@ fn a_failed_backup_leaves_nothing() {
     fs::create_dir(place.path("empty")).expect("made");
     let before = place.names();
     for dir in ["new", "empty"] {
-        let ended = place.run(&["--quiet", "backup", dir]);
+        let ended = place.run(&["--quiet", "data-dir", "backup", dir]);
         ended.fails(1, &["no backup was made", "ledger audit"]);
     }
     assert_eq!(place.names(), before);

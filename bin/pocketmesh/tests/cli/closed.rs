@@ -136,10 +136,10 @@ fn a_closed_mesh_stays_closed_whatever_happens_to_the_folder() {
     let (founder, _) = founded();
     let _ana = Member::joined(&founder.ok("invite ana"));
     let backup = founder.place.path("backup").display().to_string();
-    founder.ok(&format!("backup {backup}"));
+    founder.ok(&format!("data-dir backup {backup}"));
     founder.ok("mesh remove ana");
     founder.ok("stop");
-    founder.ok(&format!("restore {backup}"));
+    founder.ok(&format!("data-dir restore {backup}"));
 
     let pass = founder.place.home().join("mesh.pass");
     fs::write(&pass, "damaged").unwrap();

@@ -257,7 +257,11 @@ fn a_check_finds_a_damaged_batch_and_keeps_the_other_results_and_the_input() {
     });
     drop(daemon);
     flip(&results_file(&place, &id, "batches"));
-    assert_partial(&place, &["backup", "copy"], &["batches is damaged"]);
+    assert_partial(
+        &place,
+        &["data-dir", "backup", "copy"],
+        &["batches is damaged"],
+    );
 
     let daemon = LoneDaemon::start(&place);
     let checked = place.run(&["blob", "gc", "--check"]);
@@ -308,7 +312,7 @@ fn a_backup_names_damaged_and_missing_outputs() {
     let place = Place::new();
     let _daemon = LoneDaemon::start(&place);
     finish(&place, JOB);
-    place.ok(&["backup", "sound"]);
+    place.ok(&["data-dir", "backup", "sound"]);
     let [changed, missing, _] = outputs(&place).map(|output| path_of_blob(&place, output));
     flip(&changed);
     remove(&missing);
@@ -318,7 +322,7 @@ fn a_backup_names_damaged_and_missing_outputs() {
     ];
     assert_partial(
         &place,
-        &["backup", "copy"],
+        &["data-dir", "backup", "copy"],
         &[&faults[0], &faults[1], "2 faults"],
     );
     assert_eq!(place.ok(&["--data-dir", "copy", "id"]), place.ok(&["id"]));

@@ -66,6 +66,6 @@ fn a_folder_that_has_met_nobody_moves_with_its_key_and_its_results() {
     assert_eq!(place.ok(&["id"]), peer);
     assert_eq!(place.ok(&["job", "get", &job]), result);
     place.ok(&["ledger", "audit"]);
-    place.ok(&["backup", "copy"]);
+    place.ok(&["data-dir", "backup", "copy"]);
     assert_eq!(place.ok(&["id", "--data-dir", "copy"]), peer);
 }

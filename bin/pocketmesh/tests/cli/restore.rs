@@ -1,4 +1,4 @@
-//! `restore` without a mesh: what it refuses, what it keeps, and what a failure leaves.
+//! `data-dir restore` without a mesh: what it refuses, what it keeps, and what a failure leaves.
 
 use super::backup::assert_private;
 use crate::lone::LoneDaemon;
@@ -11,7 +11,7 @@ use std::{fs, process::Command};
 fn backed_up() -> Place {
     let place = Place::new();
     drop(LoneDaemon::start(&place));
-    place.ok(&["backup", "copy"]);
+    place.ok(&["data-dir", "backup", "copy"]);
     place
 }
 
@@ -28,11 +28,11 @@ fn a_restore_takes_jobs_back_and_can_be_undone() {
         &[&guest("textgen")],
     ));
     place
-        .run(&["--quiet", "restore", "copy"])
+        .run(&["--quiet", "data-dir", "restore", "copy"])
         .fails(1, &["is in use", "stop` first"]);
     drop(daemon);
     for (backup, jobs) in [("copy", 0), ("home/before-restore-1", 1)] {
-        place.ok(&["restore", backup]);
+        place.ok(&["data-dir", "restore", backup]);
         assert_private(&place.path("home/blobs"));
         let _daemon = LoneDaemon::start(&place);
         assert_eq!(
@@ -50,7 +50,7 @@ fn what_the_owner_has_withdrawn_since_the_backup_stays_withdrawn() {
     for line in [
         "fleet invite",
         "provide always",
-        "backup copy",
+        "data-dir backup copy",
         "fleet leave",
         "provide never",
         "config set provide.private true",
@@ -60,7 +60,7 @@ fn what_the_owner_has_withdrawn_since_the_backup_stays_withdrawn() {
     place.ok(&["deny", "add", &guest("textgen")]);
     drop(daemon);
     let settings = read(&place, "home/config.toml");
-    let report = place.run(&["--json", "restore", "copy"]).json();
+    let report = place.run(&["--json", "data-dir", "restore", "copy"]).json();
     assert_contains(&report["differing_settings"].to_string(), "deny.programs");
     assert_eq!(read(&place, "home/config.toml"), settings);
     assert_contains(&read(&place, "home/device.json"), "never");
@@ -83,7 +83,7 @@ fn a_damaged_folder_is_restored_and_paused_if_its_settings_are_unknown() {
         "config.toml",
     ] {
         place.file(&format!("home/{name}"), [b'?'; 32]);
-        let report = place.run(&["--json", "restore", "copy"]).json();
+        let report = place.run(&["--json", "data-dir", "restore", "copy"]).json();
         assert_eq!(report["is_paused"], name == "config.toml", "{name}");
         assert_eq!(report["had_journal"], name != "journal", "{name}");
         assert_eq!(place.ok(&["id"]), id);
@@ -95,9 +95,9 @@ fn a_damaged_folder_is_restored_and_paused_if_its_settings_are_unknown() {
 #[test]
 fn a_new_folder_gets_the_peer_and_is_told_what_is_missing() {
     let place = backed_up();
-    let ended = place.run(&["--data-dir", "new", "restore", "copy"]);
+    let ended = place.run(&["--data-dir", "new", "data-dir", "restore", "copy"]);
     assert_contains(ended.succeeds(), "restored");
-    assert_contains(&ended.stderr, "pocketmesh storage restore");
+    assert_contains(&ended.stderr, "pocketmesh storage recover");
     assert!(!place.path("new/before-restore-1").exists());
     assert_eq!(place.ok(&["--data-dir", "new", "id"]), place.ok(&["id"]));
 }
@@ -110,22 +110,25 @@ fn folders_that_do_not_go_together_are_left_alone() {
     let all = || ["home", "copy", "other", "thesis"].map(|name| names(&place.path(name)));
     let before = all();
     for (line, error) in [
-        ("restore other", "another peer"),
-        ("restore copy --data-dir other", "another peer"),
-        ("restore copy --data-dir thesis", "neither empty nor"),
+        ("data-dir restore other", "another peer"),
+        ("data-dir restore copy --data-dir other", "another peer"),
         (
-            "restore copy --data-dir copy/inner",
+            "data-dir restore copy --data-dir thesis",
+            "neither empty nor",
+        ),
+        (
+            "data-dir restore copy --data-dir copy/inner",
             "a part of that backup",
         ),
-        ("restore home", "a part of that backup"),
-        ("restore thesis", "not a complete backup"),
-        ("restore none", "not a complete backup"),
+        ("data-dir restore home", "a part of that backup"),
+        ("data-dir restore thesis", "not a complete backup"),
+        ("data-dir restore none", "not a complete backup"),
     ] {
         place.refuses(&format!("--quiet {line}"), &[error]);
     }
     place.file("copy/journal", [7; 4096]);
     place
-        .run(&["--quiet", "restore", "copy"])
+        .run(&["--quiet", "data-dir", "restore", "copy"])
         .fails(1, &["another backup"]);
     assert_eq!(all(), before);
 }
@@ -138,7 +141,7 @@ fn a_full_disk_changes_nothing() {
     let output = Command::new("sh")
         .args([
             "-c",
-            "ulimit -f 100; \"$0\" --data-dir home restore copy",
+            "ulimit -f 100; \"$0\" --data-dir home data-dir restore copy",
             BINARY,
         ])
         .current_dir(place.path(""))

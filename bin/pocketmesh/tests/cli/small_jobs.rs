@@ -126,13 +126,13 @@ fn the_journal_alone_has_all_of_a_small_job() {
     place.ok(&["receipts", "verify", "receipts"]);
     place.ok(&["ledger", "audit"]);
 
-    place.ok(&["backup", "copy"]);
+    place.ok(&["data-dir", "backup", "copy"]);
     job("rm {}");
     drop(daemon);
     daemon = LoneDaemon::start(&place);
     assert_eq!(listed(&place, &id), None);
     drop(daemon);
-    place.ok(&["restore", "copy"]);
+    place.ok(&["data-dir", "restore", "copy"]);
     let _daemon = LoneDaemon::start(&place);
     assert_eq!(job("get {} --tag"), counted);
     assert_eq!(job("rerun {}"), job("get {}"));

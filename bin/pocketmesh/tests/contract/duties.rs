@@ -21,7 +21,7 @@ impl<'a> Backup<'a> {
     pub fn make(device: &'a Device, name: &str) -> Checked<Self> {
         Ok(Self {
             device,
-            said: device.json(&format!("backup {name}"))?,
+            said: device.json(&format!("data-dir backup {name}"))?,
         })
     }
 

@@ -27,7 +27,7 @@ fn is_restored_twice_from_one_backup(peer: usize, other: usize) {
     let mesh = Testnet::start(2);
     work(&mesh, "before");
     let backup = mesh.dir().join("backup");
-    mesh.ok(peer, &["backup", &backup.to_string_lossy()]);
+    mesh.ok(peer, &["data-dir", "backup", &backup.to_string_lossy()]);
     work(&mesh, "lost");
     let mut daemons = Vec::new();
     for round in ["first", "second"] {

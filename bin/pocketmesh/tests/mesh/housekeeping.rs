@@ -169,7 +169,11 @@ fn the_folder_of_every_release_is_restored_over_its_upgraded_copy() {
         let stdout = folder.stdout_of(&job);
         folder.ok(&["job", "rm", &job]);
         folder.ok(&["stop"]);
-        folder.ok(&["restore", &backups.path().join("peer-1").to_string_lossy()]);
+        folder.ok(&[
+            "data-dir",
+            "restore",
+            &backups.path().join("peer-1").to_string_lossy(),
+        ]);
         let _restored = folder.start();
         assert_eq!(folder.json(&["status"])["damage"][0], Value::Null);
         assert!(folder.stdout_of(&job) == stdout, "version {version}");

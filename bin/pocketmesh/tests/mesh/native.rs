@@ -86,7 +86,7 @@ fn only_the_local_command_allows_native_tasks() {
 #[test]
 fn no_backup_brings_a_consent_back() {
     let device = Device::allowed();
-    device.ok("backup copy", &[]);
+    device.ok("data-dir backup copy", &[]);
     assert!(!device.place.path("copy/native").exists());
     assert!(!device.place.path("copy/grants").exists());
     let me = text_of(&device.json("id")["peer"]);

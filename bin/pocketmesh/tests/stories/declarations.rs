@@ -72,8 +72,8 @@ fn the_guide_to_moving_a_device_names_each_consent() {
     const NOT_REPEATED: [&str; 5] = [
         "model use",
         "proxy --keep",
-        "site restore",
-        "storage restore",
+        "site recover",
+        "storage recover",
         "storage s3",
     ];
     let (_, rest) = GUIDE.split_once("in a copied folder").expect("the step");

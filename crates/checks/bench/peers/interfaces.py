@@ -493,7 +493,7 @@ def history(rig: Rig, count: int) -> None:
     assert waiting.result().stdout == b"0\n"
     names = ["status", "job list", "ledger audit", "blob ls"]
     rig.run(*(asking(name, beside="") for name in names))
-    rig.run(Command("`backup`", "pocketmesh backup result", "test -d result"))
+    rig.run(Command("`data-dir backup`", "pocketmesh data-dir backup result", "test -d result"))
 
 
 class Group(NamedTuple):

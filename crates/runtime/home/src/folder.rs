@@ -55,7 +55,7 @@ pub enum OpenError {
         missing: String,
     },
     #[error(
-        "a restore of {dir} is unfinished: repeat `pocketmesh restore`, unless it is still running",
+        "a restore of {dir} is unfinished: repeat `pocketmesh data-dir restore`, unless it is still running",
         dir = .0.display()
     )]
     Restoring(PathBuf),

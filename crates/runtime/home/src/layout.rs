@@ -222,7 +222,7 @@ pub const LOST_JOURNALS: Entry = Entry {
     checks: &[],
 };
 
-/// Results and blobs are too large for a [`Check`]. `backup` and `blob gc --check` read them.
+/// Results and blobs are too large for a [`Check`]. `data-dir backup` and `blob gc --check` read them.
 pub const RESULTS: Entry = Entry {
     name: "results/",
     contents: "the outcome of each task, and its short outputs",
@@ -422,7 +422,7 @@ pub const LOST_AND_FOUND: Entry = local("lost+found/", "the file system's, at th
 
 pub const PARTIAL_RESTORE: Entry = Entry {
     name: "restore.partial/",
-    contents: "a backup that `restore` is copying",
+    contents: "a backup that `data-dir restore` is copying",
     bound: "until the next restore",
     quota: Quota::Own,
     backup: Backup::Needless,
@@ -433,7 +433,7 @@ pub const PARTIAL_RESTORE: Entry = Entry {
 /// No daemon opens the folder while this exists.
 pub const RESTORING: Entry = Entry {
     name: "restoring/",
-    contents: "the files that `restore` is exchanging",
+    contents: "the files that `data-dir restore` is exchanging",
     bound: "until the restore has ended",
     quota: Quota::Own,
     backup: Backup::Needless,

@@ -15,7 +15,7 @@ export function Begin({ onBegun }: { onBegun: (words: string) => void }) {
       about={
         <>
           It needs three peers that give space. If you already have a storage recovery phrase, run{" "}
-          <code>pocketmesh storage restore</code> instead.
+          <code>pocketmesh storage recover</code> instead.
         </>
       }
       aside={

@@ -9,7 +9,7 @@ use std::{
 
 /// A file or folder in the data folder, or a family of them.
 ///
-/// The quota, `backup`, `restore`, `doctor` and the table in specs/protocol/housekeeping.md all
+/// The quota, `data-dir backup`, `data-dir restore`, `doctor` and the table in specs/protocol/housekeeping.md all
 /// follow from these values. An entry inside another one overrides it.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
@@ -37,7 +37,7 @@ pub enum Quota {
     Own,
 }
 
-/// What `backup` does with an entry.
+/// What `data-dir backup` does with an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backup {
     Copied,
@@ -45,14 +45,14 @@ pub enum Backup {
     CopiedInTurn,
     /// It belongs to a running daemon, or can be rebuilt. Nobody misses it.
     Needless,
-    /// An old copy would do harm. Both `backup` and `restore` name the entry.
+    /// An old copy would do harm. Both `data-dir backup` and `data-dir restore` name the entry.
     LeftOut {
         /// How the owner gets it back if it is lost.
         remedy: &'static str,
     },
 }
 
-/// What `restore` does with an entry that the data folder has. Whatever the folder lacks comes from
+/// What `data-dir restore` does with an entry that the data folder has. Whatever the folder lacks comes from
 /// the backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Restore {

@@ -65,7 +65,7 @@ pub enum RestoreError {
 #[derive(Debug, thiserror::Error)]
 pub enum Mismatch {
     #[error(
-        "{} is not a complete backup: name a folder that `pocketmesh backup` has made",
+        "{} is not a complete backup: name a folder that `pocketmesh data-dir backup` has made",
         .0.display()
     )]
     NoBackup(PathBuf),

@@ -66,7 +66,7 @@ pub enum Site {
     ///
     /// This device takes over publishing and paying from the previous one. The exit code is 3 if an
     /// edge does not confirm the change.
-    Restore {
+    Recover {
         /// The label under which it was published
         #[arg(value_parser = label)]
         label: String,

@@ -12,7 +12,7 @@ pub const FOLDER: Entry = Entry {
     bound: "`edge.space` for others ([sites](sites.md#1-names-and-heads))",
     quota: Quota::Own,
     backup: Backup::LeftOut {
-        remedy: "`pocketmesh site restore` brings yours back from their words; publishers \
+        remedy: "`pocketmesh site recover` brings yours back from their words; publishers \
             send theirs again",
     },
     restore: Restore::Kept,
@@ -20,7 +20,7 @@ pub const FOLDER: Entry = Entry {
         Check {
             files: "sites/own/*",
             read: check::own_file,
-            remedy: "move it away, restart the daemon, and run `pocketmesh site restore` \
+            remedy: "move it away, restart the daemon, and run `pocketmesh site recover` \
                 with your site recovery phrase",
         },
         Check {

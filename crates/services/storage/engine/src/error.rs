@@ -8,7 +8,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error(
-        "this device has no storage: begin with `pocketmesh storage init`, or bring yours back with `pocketmesh storage restore`"
+        "this device has no storage: begin with `pocketmesh storage init`, or bring yours back with `pocketmesh storage recover`"
     )]
     NoLocker,
     #[error("nothing is stored as {0}: `pocketmesh storage ls` lists the stored files")]
@@ -17,11 +17,11 @@ pub enum Error {
     #[error("{0}")]
     Invalid(String),
     #[error(
-        "this device only reads the storage: make it the writer with `pocketmesh storage restore`"
+        "this device only reads the storage: make it the writer with `pocketmesh storage recover`"
     )]
     ReadOnly,
     #[error(
-        "this device only reads the storage, because another device ({}) is its writer now: take over from it with `pocketmesh storage restore`",
+        "this device only reads the storage, because another device ({}) is its writer now: take over from it with `pocketmesh storage recover`",
         .0.short()
     )]
     OtherWriter(PeerId),

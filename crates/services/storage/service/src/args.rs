@@ -94,7 +94,7 @@ pub enum Storage {
     /// This device takes over writing and paying, and the previous device becomes read-only. If too
     /// few keepers answer, the command warns, and the daemon merges the remaining data when they
     /// return. Download your files with `storage get`.
-    Restore {
+    Recover {
         /// Open the storage read-only, e.g. on a second device or to test a recovery
         #[arg(long)]
         read_only: bool,

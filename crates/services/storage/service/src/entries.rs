@@ -10,7 +10,7 @@ use pocketmesh_io::consent;
 use pocketmesh_storage::check;
 use std::{io, path::Path};
 
-const FROM_WORDS: &str = "run `pocketmesh storage restore` with your storage recovery phrase";
+const FROM_WORDS: &str = "run `pocketmesh storage recover` with your storage recovery phrase";
 const APPOINT_AGAIN: &str =
     "run `pocketmesh storage custodian` again on the device that owns the storage";
 pub const SCHEDULE_AGAIN: &str =
@@ -33,7 +33,7 @@ pub const FOLDER: Entry = Entry {
     bound: "`keep.space` for others ([storage](storage.md))",
     quota: Quota::Own,
     backup: Backup::LeftOut {
-        remedy: "`pocketmesh storage restore` brings yours back from its words; others \
+        remedy: "`pocketmesh storage recover` brings yours back from its words; others \
             depend on their other keepers",
     },
     restore: Restore::Kept,

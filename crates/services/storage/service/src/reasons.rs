@@ -16,7 +16,7 @@ declare! {
         "check them and the network, or name a keeper with `--from`";
     READ_ONLY = "read_only":
         "this device only reads the storage, for example because another has restored it",
-        "make it the writer with `pocketmesh storage restore`";
+        "make it the writer with `pocketmesh storage recover`";
     OFFLINE = "offline":
         "your rules keep this device offline, so nothing is sent, read or paid",
         "see `pocketmesh status --why`";

@@ -98,7 +98,7 @@ pub const OWN: Entry = Entry {
     checks: &[Check {
         files: "studies/own/*/",
         read: check::own_study,
-        remedy: "stop the daemon, and run `pocketmesh restore` with a backup, or remove \
+        remedy: "stop the daemon, and run `pocketmesh data-dir restore` with a backup, or remove \
             this folder",
     }],
 };

@@ -33,7 +33,7 @@ use state::{has, serving};
 
 const PHRASE: Phrase = Phrase {
     subject: "site",
-    label: "Site recovery phrase, for `pocketmesh site restore`:",
+    label: "Site recovery phrase, for `pocketmesh site recover`:",
 };
 
 /// Runs one of the commands.
@@ -73,7 +73,7 @@ pub async fn dispatch(context: &Context, command: args::Site) -> Outcome {
                 "your daemon no longer serves it to your browser",
             )
         }
-        args::Site::Restore { label } => {
+        args::Site::Recover { label } => {
             // Nobody should type twelve words only to hear that no daemon runs.
             client.call(api::GET_SITES, ()).await?;
             let request = RestoreSite {

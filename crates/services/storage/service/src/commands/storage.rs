@@ -86,7 +86,7 @@ async fn run(context: &Context, command: Storage) -> Outcome {
         }
         Storage::Status => status::show(context).await,
         Storage::Check { all, replace } => status::check(context, all, replace).await,
-        Storage::Restore {
+        Storage::Recover {
             read_only,
             from,
             at,

@@ -50,7 +50,7 @@ fn a_tree_comes_back_from_the_words_and_two_of_six_keepers_that_saw_none_of_it()
     }
     scene.mesh.kill(OWNER);
     keepers[..4].iter().for_each(|&peer| scene.mesh.kill(peer));
-    assert_contains(&scene.ok(scene.newcomer, "storage restore"), "5 files");
+    assert_contains(&scene.ok(scene.newcomer, "storage recover"), "5 files");
     scene.assert_has(scene.newcomer, "home");
     scene.fails(
         scene.newcomer,
@@ -117,7 +117,7 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
         ),
         "first"
     );
-    scene.ok(scene.newcomer, "storage restore");
+    scene.ok(scene.newcomer, "storage recover");
     scene.fails(scene.newcomer, "storage get docs", 2, "--at");
     scene.fails(
         scene.newcomer,
@@ -182,7 +182,7 @@ fn a_chain_begins_anew_and_small_packs_are_joined_without_a_loss() {
     scene.mesh.wait_until("the packs are joined", || {
         scene.locker(OWNER)["keepers"][0]["held"].as_u64() < Some(50 * 4096)
     });
-    scene.ok(scene.newcomer, "storage restore");
+    scene.ok(scene.newcomer, "storage recover");
     scene.assert_has(scene.newcomer, "many");
 }
 

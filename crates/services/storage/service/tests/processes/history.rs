@@ -10,7 +10,7 @@ fn a_rehearsal_leaves_the_writer_alone_and_says_if_it_has_heard_no_quorum() {
     scene.ok(OWNER, "storage put data");
     assert!(
         !scene
-            .ok(reader, "storage restore --read-only")
+            .ok(reader, "storage recover --read-only")
             .contains("no quorum")
     );
     scene.fails(reader, "storage rm data/first", 2, "only reads");
@@ -20,6 +20,6 @@ fn a_rehearsal_leaves_the_writer_alone_and_says_if_it_has_heard_no_quorum() {
     scene.wait_until_whole(OWNER);
     scene.mesh.kill(1);
     scene.mesh.kill(2);
-    scene.fails(reader, "storage restore --read-only", 0, "no quorum");
+    scene.fails(reader, "storage recover --read-only", 0, "no quorum");
     scene.assert_has(reader, "data");
 }

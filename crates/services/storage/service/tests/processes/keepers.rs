@@ -124,7 +124,7 @@ fn full_disks_and_full_keepers_lose_nothing_and_say_why() {
 
     let locker = text_of(&scene.locker(OWNER)["id"]);
     scene.ok(3, &format!("keep drop {locker:.12}"));
-    scene.ok(scene.newcomer, "storage restore");
+    scene.ok(scene.newcomer, "storage recover");
     scene.assert_has(scene.newcomer, "new");
     assert!(scene.shards(3).is_empty() && list(&scene.json(3, "keep list")["rentals"]).is_empty());
 }
@@ -146,7 +146,7 @@ fn a_keeper_without_room_for_commits_is_still_paid_and_a_former_custodian_lets_g
     scene.ok(1, &format!("fleet join {code} --name nas"));
     scene.ok(OWNER, "storage custodian nas");
     scene.ok(1, "storage status");
-    scene.ok(scene.newcomer, "storage restore");
+    scene.ok(scene.newcomer, "storage recover");
     scene.ok(scene.newcomer, "storage put words again");
     scene.mesh.wait_until("it has no locker", || {
         scene.run(1, "storage status").status.code() == Some(2)

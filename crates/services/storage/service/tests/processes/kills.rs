@@ -95,7 +95,7 @@ fn kill_at_records(work: Work, kills_writer: bool, schedule: Schedule) {
         }
         let has_killed = trap.clear();
         // Another device reads what the keepers have now, without taking over.
-        scene.ok(scene.newcomer, "storage restore --at 2999-01-01");
+        scene.ok(scene.newcomer, "storage recover --at 2999-01-01");
         scene.assert_has(scene.newcomer, "safe");
         if is_safe {
             scene.assert_has(scene.newcomer, "new");

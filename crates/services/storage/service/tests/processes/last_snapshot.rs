@@ -106,7 +106,7 @@ fn a_new_device_with_old_files_hides_nothing(scene: &Scene) {
     let held = back_up(scene, "e");
     backdate(scene, "e/thesis", "draft");
     let heir = scene.newcomer;
-    scene.ok(heir, "storage restore");
+    scene.ok(heir, "storage recover");
     scene.fails(heir, "storage backup e", 0, "with older versions of 1 file");
     assert_eq!(scene.ok(heir, "storage get e/thesis -"), "final");
     assert_has_but_fails(scene, heir, "e", "1 file (e/thesis)");

@@ -72,7 +72,7 @@ impl Scene {
     fn command(&self, peer: usize, line: &str) -> Command {
         let mut command = self.mesh.command(peer, &Vec::from_iter(line.split(' ')));
         command.current_dir(self.mesh.dir());
-        if line.contains("restore") {
+        if line.contains("recover") {
             command.stdin(File::open(self.path("words")).expect("the words"));
         }
         command

@@ -34,7 +34,7 @@ fn known_content_is_not_sent_again_and_a_new_device_inherits_that_and_the_retent
     assert!((6 << 20..7 << 20).contains(&cost_of_put(&scene, OWNER)));
 
     let heir = scene.newcomer;
-    scene.ok(heir, "storage restore");
+    scene.ok(heir, "storage recover");
     scene.wait_until_whole(heir);
     assert_eq!(scene.json(heir, "storage retention")["days"], 90);
     fs::rename(scene.path("data/first"), scene.path("data/second")).unwrap();

@@ -181,7 +181,7 @@ fn a_successor_continues_the_series_and_loses_nothing(scene: &Scene) {
     scene.write("w/thesis", b"draft");
     scene.write("w/notes", b"draft");
     let heir = scene.newcomer;
-    scene.fails(heir, "storage restore", 0, "--snapshot latest");
+    scene.fails(heir, "storage recover", 0, "--snapshot latest");
     scene.fails(
         heir,
         "storage backup w",

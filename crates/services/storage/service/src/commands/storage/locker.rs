@@ -13,7 +13,7 @@ pub fn none(context: &Context) -> Error {
     let program = &context.program;
     Error::usage(format!(
         "this device has no storage: begin with `{program} storage init`, or bring yours back \
-         with `storage restore`"
+         with `storage recover`"
     ))
 }
 

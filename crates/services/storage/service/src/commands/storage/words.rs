@@ -1,4 +1,4 @@
-//! The commands in which the twelve words appear: `init`, `restore` and `words`.
+//! The commands in which the twelve words appear: `init`, `recover` and `words`.
 
 use super::{locker, status};
 use crate::reasons;
@@ -25,7 +25,7 @@ use std::{
 
 const PHRASE: Phrase = Phrase {
     subject: "storage",
-    label: "Storage recovery phrase, for `pocketmesh storage restore`:",
+    label: "Storage recovery phrase, for `pocketmesh storage recover`:",
 };
 
 pub fn show(context: &Context) -> Outcome {

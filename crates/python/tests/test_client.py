@@ -156,3 +156,58 @@ def test_small_inputs_share_uploads_and_give_the_tasks_of_separate_ones(
     assert b'"small.txt"' in packed[1]
     monkeypatch.setattr("pocketmesh._packs.SMALL_BYTES_MAX", -1)
     assert run() == (len(inputs), *packed)
+
+
+@pytest.fixture
+def requests(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The path of each request. However slow the machine is, no output that was read expires."""
+    monkeypatch.setattr("pocketmesh._ahead._KEEP_SECONDS", 600)
+    paths, original = [], Client._open
+
+    def note(client: Client, method: str, path: str, **request: Any) -> Any:
+        paths.append(path)
+        return original(client, method, path, **request)
+
+    monkeypatch.setattr(Client, "_open", note)
+    return paths
+
+
+def test_a_loop_over_outputs_takes_few_requests(alone: Path, requests: list[str]) -> None:
+    client = Client(alone)
+    job = client.submit(PRIMES, PER_HUNDRED, indices=range(5, 205))
+    expected = job.result().stdout.splitlines(keepends=True)
+    requests.clear()
+    assert [job.output(index) for index in range(5, 205)] == expected
+    assert len(requests) <= 12
+    with pytest.raises(ApiError, match="has no task 205"):
+        job.output(205)
+
+    assert [job.output(index) for index in range(5, 25)] == expected[:20]
+    client.job(job.id[:8]).remove()
+    with pytest.raises(ApiError, match="no job"):
+        job.output(25)
+
+
+def test_no_output_is_read_ahead_while_it_can_be_retracted(
+    alone: Path, requests: list[str]
+) -> None:
+    job = Client(alone).submit(PRIMES, PER_HUNDRED, indices=range(40), mesh=True)
+    requests.clear()
+    for index in range(40):
+        job.output(index)
+    assert [path.rpartition("/")[2] for path in requests].count("stdout") == 40
+    assert len(requests) <= 43 and not any("logs" in path for path in requests)
+    job.stop(now=True)
+
+
+def test_large_outputs_are_read_ahead_only_within_the_bound(
+    alone: Path, requests: list[str]
+) -> None:
+    client = Client(alone)
+    inputs = [bytes([number]) * 200_000 for number in range(30)]
+    job = client.submit("builtin:kernels", ["data"], inputs=inputs)
+    job.result()
+    for number in range(30):
+        assert job.output(number) == bytes([number ^ 0x5A]) * 200_000
+        assert sum(map(len, client._ahead._outputs.values())) <= 1 << 20
+    assert sum("logs" in path for path in requests) == 2

@@ -1,20 +1,24 @@
 """The blocking client. Generated from `_async.py`."""
 
 import io
+import math
 import os
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Self, Unpack, cast
 
 import httpx
 
 from . import types
-from ._errors import JobFailed
+from ._ahead import BYTES_MAX, ReadAhead
+from ._errors import Error, JobFailed
 from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
 from ._packs import sources_of
 from ._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
+
+_ENDED = ("complete", "partial", "failed", "stopped")
 
 
 class Client:
@@ -42,6 +46,7 @@ class Client:
             # A proxy from the environment must never see the token.
             trust_env=False,
         )
+        self._ahead = ReadAhead()
 
     def __enter__(self) -> Self:
         return self
@@ -165,12 +170,14 @@ class Client:
             response.read()
             return response
 
-    def _bytes(self, path: str) -> bytes:
+    def _bytes(self, path: str, enough: float = math.inf) -> bytes:
         """httpx would keep all chunks until it joins them, and so hold the answer twice."""
         whole = io.BytesIO()
         with self._open("GET", path) as response:
             for chunk in response.iter_bytes():
                 whole.write(chunk)
+                if whole.tell() >= enough:
+                    break
         return whole.getvalue()
 
     def _lines(self, path: str) -> Iterator[Any]:
@@ -202,7 +209,7 @@ class Job:
         has_ended = False
         for update in self._client._lines(f"/v1/jobs/{self.id}/events"):
             if progress := update.get("progress"):
-                has_ended = progress["state"] in ("complete", "partial", "failed", "stopped")
+                has_ended = progress["state"] in _ENDED
                 yield progress
         if not has_ended:
             raise self._client._endpoint.unavailable("it stopped before the job ended")
@@ -229,8 +236,27 @@ class Job:
         return Result(stdout, report)
 
     def output(self, index: int) -> bytes:
-        """Returns the standard output of one task that has a result."""
+        """Returns the standard output of one task that has a result.
+
+        Once the job has ended, a loop over its tasks in their order takes few requests.
+        """
+        output = self._client._ahead.take(self.id, index)
+        if output is None:
+            output = self._read_ahead(index)
+        if output is not None:
+            return output
         return self._client._bytes(f"/v1/jobs/{self.id}/tasks/{index}/stdout")
+
+    def _read_ahead(self, index: int) -> bytes | None:
+        ahead = self._client._ahead
+        # An error may be that of a later task.
+        with suppress(Error):
+            count = ahead.plan(index)
+            # Until the end, a result can be retracted, and the daemon notes which were fetched.
+            if count and (self.describe())["summary"]["state"] in _ENDED:
+                path = f"/v1/jobs/{self.id}/logs?from={index}&count={count}"
+                return ahead.keep(self.id, index, self._client._bytes(path, BYTES_MAX))
+        return None
 
     def files(self) -> Iterator[types.TaskFiles]:
         """Lists the files that the tasks of an ended job left under /out. Each is a blob."""
@@ -259,6 +285,7 @@ class Job:
     def remove(self) -> None:
         """Removes an ended job and its result."""
         self._client.post(f"/v1/jobs/{self.id}/rm")
+        self._client._ahead.clear()
 
 
 def _chunks(file: BinaryIO) -> Iterator[bytes]:

@@ -7,6 +7,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+import joblib
 import pytest
 from conftest import lone_daemon
 from daemons import until
@@ -16,7 +17,9 @@ from pocketmesh._executor import dispatcher, runs
 from pocketmesh._executor.calls import Batch
 from pocketmesh._executor.connection import Connection
 from pocketmesh._executor.display import say_once
+from pocketmesh._executor.state import Snapshot
 from pocketmesh._task.plain import encode
+from pocketmesh.joblib import Backend
 
 
 @pytest.fixture(autouse=True)
@@ -195,3 +198,64 @@ def test_the_warnings_of_a_job_are_shown_once(alone, caplog, monkeypatch):
     with Executor(Lagging(alone)) as ex:
         assert [list(ex.map(abs, [x, x])) for x in (1, 2)] == [[1, 1], [2, 2]]
     assert caplog.text.count("they lag: save less") == 1
+
+
+@pytest.mark.usefixtures("gathering")
+def test_many_calls_of_joblib_share_their_state_and_their_jobs(alone, monkeypatch):
+    # joblib waits for no future, so only this ends the gathering.
+    def retrieval_context(backend):
+        backend._executor._dispatcher.end_gathering()
+        return ExitStack()
+
+    monkeypatch.setattr(Backend, "retrieval_context", retrieval_context)
+    snapshots = record(monkeypatch, Snapshot, "take")
+    batches = record(monkeypatch, Batch, "__init__")
+    calls = [joblib.delayed(int)(str(x), base=16) for x in range(2000)]
+    calls[700] = joblib.delayed(int)("700")
+    calls[900] = joblib.delayed(str)(object=900)
+    expected = [function(*args, **named) for function, args, named in calls]
+    with joblib.parallel_config(backend=Backend(daemon=alone), n_jobs=2):
+        assert joblib.Parallel()(calls) == expected
+    assert len(snapshots) < 200 and len(batches) == 1
+
+
+@pytest.fixture
+def submitted(monkeypatch):
+    """The futures of joblib's calls, which only the test settles."""
+    calls = []
+    monkeypatch.setattr(dispatcher.Dispatcher, "add", lambda *args, **_: calls.extend(args[3]))
+    return calls
+
+
+def test_joblib_raises_without_waiting_for_the_rest_of_a_batch(alone, submitted):
+    parallel = joblib.Parallel(2, Backend(daemon=alone))
+    with ThreadPoolExecutor(1) as thread:
+        results = thread.submit(parallel, map(joblib.delayed(abs), range(1000)))
+        until(lambda: len(parallel._backend._pending) == 1000)
+        submitted[700].settle(error=KeyError(700))
+        assert results.exception(600).args == (700,)
+    assert sum(call.cancelled() for call in submitted) == 999
+
+
+def test_batches_let_joblib_take_no_more_calls_ahead(alone, submitted, monkeypatch):
+    monkeypatch.setattr("pocketmesh.joblib._CALLS_AHEAD", 500)
+    parallel = joblib.Parallel(2, Backend(daemon=alone))
+    with ThreadPoolExecutor(1) as thread:
+        results = thread.submit(parallel, map(joblib.delayed(abs), range(3000)))
+        until(lambda: len(parallel._backend._pending) == 500)
+        ahead = []
+        for number, call in enumerate(submitted):
+            ahead.append(len(submitted) - number)
+            call.settle(number)
+        assert results.result(600) == [*range(3000)]
+    assert max(ahead) <= 600
+
+
+@pytest.mark.parametrize(
+    "options", [{"timeout": 600}, {"return_as": "generator"}, {"pre_dispatch": 300}, {"verbose": 1}]
+)
+def test_joblib_makes_no_batches_where_they_would_show(alone, monkeypatch, options):
+    batches = record(monkeypatch, Backend, "submit")
+    parallel = joblib.Parallel(2, Backend(daemon=alone), **options)
+    assert list(parallel(map(joblib.delayed(abs), range(200)))) == [*range(200)]
+    assert len(batches) == 200

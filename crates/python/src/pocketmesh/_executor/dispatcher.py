@@ -76,14 +76,15 @@ class Dispatcher:
         self._unchecked: set[str] = set()
         self._unchecked_said = 0
 
-    def add(self, name: str, setup: Setup, calls: list[Call]) -> None:
+    def add(self, name: str, setup: Setup, calls: list[Call], *, gather: bool = False) -> None:
+        """A single call waits for further ones. With `gather`, several do too."""
         with self._lock:
             if self._is_closing:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             self._calls.update(calls)
             for call in calls:
                 call.number = next(self._numbers)
-            if len(calls) > 1:
+            if len(calls) > 1 and not gather:
                 self._arrived.append((name, setup, calls))
                 self._lock.notify_all()
             else:
@@ -91,8 +92,9 @@ class Dispatcher:
                 if not self._gathered:
                     self._first_gathered = self._last_gathered
                     self._lock.notify_all()
-                self._gathered.append((name, setup, calls[0]))
-                calls[0].hold_back(self._hurry)
+                for call in calls:
+                    self._gathered.append((name, setup, call))
+                    call.hold_back(self._hurry)
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name=_THREAD, daemon=True)
                 self._thread.start()

@@ -276,6 +276,7 @@ class Executor(concurrent.futures.Executor):
         keywords: tuple[str, ...] = (),
         *,
         is_lazy: bool = False,
+        gather: bool = False,
     ) -> list[Call]:
         with self._lock:
             self._follow_script()
@@ -293,7 +294,8 @@ class Executor(concurrent.futures.Executor):
             calls.append(Call(pieces, keywords, self._environment))
         if calls:
             with self._lock:
-                self._dispatcher.add(self._name or _name_of(fn), self._prepare(packer.uses), calls)
+                setup = self._prepare(packer.uses)
+                self._dispatcher.add(self._name or _name_of(fn), setup, calls, gather=gather)
         return calls
 
     def _packer(self, fn: Callable[..., Any], *, is_lazy: bool = False) -> Packer:

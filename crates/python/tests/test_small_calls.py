@@ -259,3 +259,32 @@ def test_joblib_makes_no_batches_where_they_would_show(alone, monkeypatch, optio
     parallel = joblib.Parallel(2, Backend(daemon=alone), **options)
     assert list(parallel(map(joblib.delayed(abs), range(200)))) == [*range(200)]
     assert len(batches) == 200
+
+
+def test_a_map_makes_no_future_for_its_calls(alone, monkeypatch):
+    futures = record(monkeypatch, concurrent.futures.Future, "__init__")
+    with Executor(alone) as ex:
+        assert list(ex.map(abs, range(-300, 0))) == [*range(300, 0, -1)]
+    assert len(futures) == 0
+
+
+def test_a_map_times_out_raises_and_is_cancelled_like_futures(alone, submitted):
+    ex = Executor(alone)
+    with pytest.raises(TimeoutError):
+        next(ex.map(abs, range(2), timeout=0))
+    assert [call.cancelled() for call in submitted] == [True, True]
+
+    submitted.clear()
+    results = ex.map(abs, range(3))
+    submitted[1].settle(error=KeyError(1))
+    submitted[0].settle("first")
+    submitted[0].settle("second")
+    assert next(results) == "first"
+    with pytest.raises(KeyError):
+        next(results)
+    assert [call.cancelled() for call in submitted] == [False, False, True]
+
+    results = ex.map(abs, [0])
+    submitted[-1].hold_back(submitted[-1].cancel)
+    with pytest.raises(concurrent.futures.CancelledError):
+        next(results)

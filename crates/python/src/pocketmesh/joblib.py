@@ -7,6 +7,7 @@ Further arguments of `parallel_config` and `Parallel` go to `Executor`.
 """
 
 import contextvars
+import functools
 import inspect
 import itertools
 import threading
@@ -16,6 +17,7 @@ from typing import Any
 
 from joblib.parallel import ParallelBackendBase, register_parallel_backend
 
+from ._executor.calls import Call
 from ._executor.executor import Executor
 
 _CALLS_AHEAD = 10_000
@@ -116,9 +118,9 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         """The items have the same function and the same keywords."""
         function, _, keywords = items[0]
         rows = ((*kwargs.values(), *args) for _, args, kwargs in items)
-        schedule = self._executor._schedule
+        schedule = functools.partial(self._executor._schedule, Call, gather=True)
         try:
-            return self._context.copy().run(schedule, function, rows, (*keywords,), gather=True)
+            return self._context.copy().run(schedule, function, rows, (*keywords,))
         except Exception as error:
             # joblib also submits from callbacks, where nobody would see an exception.
             failed: Future[Any] = Future()

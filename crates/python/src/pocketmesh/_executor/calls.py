@@ -12,7 +12,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Mapping
-from concurrent.futures import Future, InvalidStateError
+from concurrent.futures import CancelledError, Future, InvalidStateError
 from dataclasses import dataclass
 from typing import Any
 
@@ -119,7 +119,69 @@ class Call(Future[Any]):
                 self.set_exception(error)
 
 
-Chunk = list[Call]
+class MapCall:
+    """A `Call` that only its `map` waits for.
+
+    A future has a lock and lists, which cost as much as all else in a tiny call, mostly in the
+    garbage collector.
+    """
+
+    def __init__(
+        self,
+        pieces: tuple[Piece, ...],
+        keywords: tuple[str, ...],
+        environment: Mapping[bytes, bytes],
+    ) -> None:
+        self.pieces = pieces
+        self.keywords = keywords
+        self.environment = environment
+        self.submitted = time.monotonic()
+        self.number = 0
+        self.on_wait: Callable[[], None] | None = None
+        self._outcomes: list[tuple[object, BaseException | None] | None] = []
+        """The first one counts, so threads need no lock. `None` means cancelled."""
+        self._awaited: threading.Event | None = None
+
+    def hold_back(self, on_wait: Callable[[], None]) -> None:
+        self.on_wait = on_wait
+
+    def done(self) -> bool:
+        return bool(self._outcomes)
+
+    def cancelled(self) -> bool:
+        return self.done() and self._outcomes[0] is None
+
+    def result(self, timeout: float | None = None) -> Any:
+        if not self._outcomes:
+            if (on_wait := self.on_wait) and timeout != 0:
+                on_wait()
+            self._awaited = threading.Event()
+            # An outcome that has come meanwhile found no event to set.
+            if not (self._outcomes or self._awaited.wait(timeout)):
+                raise TimeoutError
+        if self._outcomes[0] is None:
+            raise CancelledError
+        value, error = self._outcomes[0]
+        if error is not None:
+            raise error
+        return value
+
+    def cancel(self) -> None:
+        self._end(None)
+
+    def settle(self, value: object = None, error: BaseException | None = None) -> None:
+        self.pieces = ()
+        self._end((value, error))
+
+    def _end(self, outcome: tuple[object, BaseException | None] | None) -> None:
+        self._outcomes.append(outcome)
+        del self._outcomes[1:]
+        if self._awaited:
+            self._awaited.set()
+
+
+AnyCall = Call | MapCall
+Chunk = list[AnyCall]
 
 
 @dataclass(frozen=True)
@@ -144,7 +206,7 @@ class Slots:
 class Batch:
     """The calls of one `map`, or of several `submit` in a row. They are assumed to be alike."""
 
-    def __init__(self, name: str, setup: Setup, calls: list[Call], now: float) -> None:
+    def __init__(self, name: str, setup: Setup, calls: Chunk, now: float) -> None:
         self.name = name
         self.setup = setup
         large = (piece for piece in calls[0].pieces if isinstance(piece, Large))
@@ -169,7 +231,7 @@ class Batch:
         """Whether it becomes a job of single calls, however many slots there are."""
         return self._total <= _UNTIMED_PER_SLOT
 
-    def sent(self, call: Call) -> list[bytes | str]:
+    def sent(self, call: AnyCall) -> list[bytes | str]:
         """The pieces of a call as its task gets them: the shared ones by their names."""
         return [
             it if isinstance(it, bytes) else it.name if it in self.shared else it.data
@@ -237,5 +299,5 @@ class Batch:
             room -= self._weight(chunk[-1])
         return chunk
 
-    def _weight(self, call: Call) -> int:
-        return sum(map(len, self.sent(call)))
+    def _weight(self, call: AnyCall) -> int:
+        return sum(map(len, self.sent(call) if self.shared else call.pieces))

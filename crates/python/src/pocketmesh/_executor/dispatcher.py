@@ -17,7 +17,7 @@ import time
 import weakref
 
 from .._errors import WrongResult
-from .calls import Batch, Call, Setup, Slots
+from .calls import AnyCall, Batch, Chunk, Setup, Slots
 from .daemon import RETRY_SECONDS, Daemon
 from .display import Progress, say, say_unchecked
 from .effects import Effects
@@ -60,9 +60,9 @@ class Dispatcher:
     def _reset(self) -> None:
         self._lock = threading.Condition()
         self._thread: threading.Thread | None = None
-        self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
-        self._arrived: list[tuple[str, Setup, list[Call]]] = []
-        self._gathered: list[tuple[str, Setup, Call]] = []
+        self._calls: weakref.WeakSet[AnyCall] = weakref.WeakSet()
+        self._arrived: list[tuple[str, Setup, Chunk]] = []
+        self._gathered: list[tuple[str, Setup, AnyCall]] = []
         self._first_gathered = self._last_gathered = 0.0
         self._is_awaited = False
         self._wrong: list[int] = []
@@ -76,7 +76,7 @@ class Dispatcher:
         self._unchecked: set[str] = set()
         self._unchecked_said = 0
 
-    def add(self, name: str, setup: Setup, calls: list[Call], *, gather: bool = False) -> None:
+    def add(self, name: str, setup: Setup, calls: Chunk, *, gather: bool = False) -> None:
         """A single call waits for further ones. With `gather`, several do too."""
         with self._lock:
             if self._is_closing:

@@ -21,7 +21,7 @@ from .._task.pieces import FUNCTION
 from .._task.site import INITIALIZER, ORIGINS, ZONE
 from ..types import Limits, NativeNeeds, Verification
 from .audience import Audience
-from .calls import SHARED_BYTES_MIN, Call, Large, Piece, Setup
+from .calls import SHARED_BYTES_MIN, AnyCall, Call, Large, MapCall, Piece, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
 from .display import Progress, disclose, is_watched
@@ -39,6 +39,7 @@ from .zone import zone_file
 
 P = ParamSpec("P")
 T = TypeVar("T")
+C = TypeVar("C", bound=AnyCall)
 
 CALL_BYTES_MAX = 256 << 20
 """The function and the arguments of one call. As a line of base64, they must fit a task's input."""
@@ -197,7 +198,7 @@ class Executor(concurrent.futures.Executor):
 
         Raises `CannotTravel` if they cannot run on workers.
         """
-        return self._schedule(fn, [(*kwargs.values(), *args)], tuple(kwargs))[0]
+        return self._schedule(Call, fn, [(*kwargs.values(), *args)], tuple(kwargs))[0]
 
     def map(
         self,
@@ -217,7 +218,8 @@ class Executor(concurrent.futures.Executor):
         deadline = None if timeout is None else time.monotonic() + timeout
         rows = zip(*iterables, strict=False)
         is_lazy = not all(isinstance(iterable, Sized) for iterable in iterables)
-        calls = deque(self._schedule(fn, itertools.islice(rows, buffersize), is_lazy=is_lazy))
+        first = itertools.islice(rows, buffersize)
+        calls = deque(self._schedule(MapCall, fn, first, is_lazy=is_lazy))
 
         def results() -> Iterator[T]:
             try:
@@ -226,7 +228,7 @@ class Executor(concurrent.futures.Executor):
                     calls.popleft()
                     if buffersize and len(calls) <= buffersize // 2:
                         more = itertools.islice(rows, buffersize - len(calls))
-                        calls.extend(self._schedule(fn, more, is_lazy=is_lazy))
+                        calls.extend(self._schedule(MapCall, fn, more, is_lazy=is_lazy))
             finally:
                 for call in calls:
                     call.cancel()
@@ -271,13 +273,14 @@ class Executor(concurrent.futures.Executor):
 
     def _schedule(
         self,
+        kind: Callable[..., C],
         fn: Callable[..., Any],
         rows: Iterable[Sequence[Any]],
         keywords: tuple[str, ...] = (),
         *,
         is_lazy: bool = False,
         gather: bool = False,
-    ) -> list[Call]:
+    ) -> list[C]:
         with self._lock:
             self._follow_script()
         packer = self._packer(fn, is_lazy=is_lazy)
@@ -291,11 +294,11 @@ class Executor(concurrent.futures.Executor):
                     "a call and the globals that it uses have more than 256 MiB: "
                     "load large data inside the function, from `files=` or `reads=`"
                 )
-            calls.append(Call(pieces, keywords, self._environment))
+            calls.append(kind(pieces, keywords, self._environment))
         if calls:
             with self._lock:
                 setup = self._prepare(packer.uses)
-                self._dispatcher.add(self._name or _name_of(fn), setup, calls, gather=gather)
+                self._dispatcher.add(self._name or _name_of(fn), setup, [*calls], gather=gather)
         return calls
 
     def _packer(self, fn: Callable[..., Any], *, is_lazy: bool = False) -> Packer:

@@ -27,7 +27,7 @@ from ..types import JobDetail, JobSummary
 from . import extras, forms, plain
 from .advice import advice_for
 from .blocks import Blocks
-from .calls import Batch, Call, Chunk, Setup
+from .calls import AnyCall, Batch, Chunk, Setup
 from .daemon import Daemon
 from .display import echo, printable, say, say_checks, say_findings, say_gain
 from .effects import Effects, Report
@@ -378,7 +378,7 @@ def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str, 
     raise BadResult("a result was refused: it does not answer the calls of its task")
 
 
-def _settle(call: Call, answer: object, road: Road, is_lent: bool) -> None:
+def _settle(call: AnyCall, answer: object, road: Road, is_lent: bool) -> None:
     match answer:
         case bytes() | Blocks():
             try:

@@ -6,7 +6,7 @@ declare! {
     NO_STORAGE = "no_storage":
         "this device has no storage",
         "begin with `pocketmesh storage init`, or bring yours back with `pocketmesh storage \
-         restore`";
+         recover`";
     NOT_FOUND = "not_found":
         "nothing is stored under that path",
         "`pocketmesh storage ls` lists the stored files";

@@ -1,7 +1,7 @@
 //! `peers`: lists the connected peers, pings one, or connects to one.
 
 use crate::cli::Peers;
-use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
+use pocketmesh_api::peer::{CONNECT, GET_MESH_SIZE, LIST_PEERS};
 use pocketmesh_api::{Connect, Peer, Ping, why::PING};
 use pocketmesh_cli::format::names::place;
 use pocketmesh_cli::{
@@ -48,8 +48,20 @@ async fn list(context: &Context, is_wide: bool) -> Outcome {
         );
     } else {
         output::text(table(&peers).to_string())?;
+        context.note(format!("the mesh has {}", mesh_size(context).await?));
     }
     Ok(Exit::Complete)
+}
+
+/// Such as "6 devices, which offer 9 cores".
+pub async fn mesh_size(context: &Context) -> Result<String, Error> {
+    let size = context.client().call(GET_MESH_SIZE, ()).await?;
+    let about = if size.is_estimate { "about " } else { "" };
+    let cores = quantity::count(size.cores, "core");
+    Ok(match size.devices {
+        1 => format!("only this device, which offers {cores}"),
+        devices => format!("{about}{devices} devices, which offer {about}{cores}"),
+    })
 }
 
 async fn ping(context: &Context, name: &str, count: i64) -> Outcome {

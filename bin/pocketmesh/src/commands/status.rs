@@ -2,7 +2,7 @@
 
 pub mod services;
 
-use super::provide::ignored_settings;
+use super::{peers::mesh_size, provide::ignored_settings};
 use crate::device::reach;
 use pocketmesh_api::{JobSpace, Offers, Status, reason, status::GET_STATUS};
 use pocketmesh_cli::{
@@ -20,10 +20,11 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        let services = services::lines(context).await;
+        let (services, size) = tokio::join!(services::lines(context), mesh_size(context));
         // For those lines, the daemon may have found that a keeper has gone.
         let status = context.client().call(GET_STATUS, ()).await?;
-        output::page(text(context, &status) + &services + &warnings(context, &status) + "\n")?;
+        let text = text(context, &status, &size?);
+        output::page(text + &services + &warnings(context, &status) + "\n")?;
         if let Some(warning) = pocketmesh_cli::unsealed::warning(context) {
             output::note(format!("warning: {warning}"));
         }
@@ -31,7 +32,7 @@ pub async fn show(context: &Context) -> Outcome {
     Ok(Exit::Complete)
 }
 
-fn text(context: &Context, status: &Status) -> String {
+fn text(context: &Context, status: &Status, size: &str) -> String {
     let Status {
         provide,
         offers,
@@ -55,6 +56,7 @@ fn text(context: &Context, status: &Status) -> String {
          network    {}{choice}\n\
          version    {}, up {}\n\
          addresses  {}\n\
+         mesh size  {size}\n\
          peers      {} connected\n{}{}\
          provides   {}: {} of {} cores busy, {} of memory{price}\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\

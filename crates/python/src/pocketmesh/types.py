@@ -474,6 +474,12 @@ class MeshReply(TypedDict):
 MeshRole: TypeAlias = Literal["member"] | Literal["deputy"] | Literal["founder"]
 
 
+class MeshSize(TypedDict):
+    cores: int
+    devices: int
+    is_estimate: bool
+
+
 Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
 
 

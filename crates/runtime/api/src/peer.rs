@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 pub const LIST_PEERS: Endpoint<(), Vec<Peer>> =
     Endpoint::get("/v1/peers", "List the connected peers");
 
+/// The daemon asks its neighbours, which may take a second or two.
+pub const GET_MESH_SIZE: Endpoint<(), MeshSize> =
+    Endpoint::get("/v1/peers/size", "Count the mesh's devices and cores");
+
 pub const CONNECT: Endpoint<Json<Connect>, Connected> =
     Endpoint::post("/v1/peers/connect", "Dial an address").within(DIAL);
 
@@ -42,6 +46,17 @@ pub struct Peer {
     /// in percent.
     #[serde(default)]
     pub premium: u32,
+}
+
+/// How large the mesh is, by the word of the neighbours. Nobody has verified it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MeshSize {
+    /// Those that are online, this one among them.
+    pub devices: u64,
+    /// Those that the devices offer to the mesh at the moment.
+    pub cores: u64,
+    /// Whether some devices were not asked, or have not answered.
+    pub is_estimate: bool,
 }
 
 /// A request that names an address.

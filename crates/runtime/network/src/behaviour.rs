@@ -96,6 +96,7 @@ impl Behaviour {
                 names.crowded(),
                 names.relay_limit(),
                 names.origin(),
+                names.size(),
                 names.listings(),
                 door::NOTICE,
             ]);

@@ -9,6 +9,7 @@ use crate::{
     event::GossipToken,
     hindrance::{Hindrance, Outages, ReachedLimit},
     line::{Line, Window},
+    mesh_size::MeshSize,
     outbox::{Outboxes, SendError},
     providers::{FOUND_MAX, Provider},
     read_budget::ReadBudgets,
@@ -25,7 +26,10 @@ use pocketmesh_wire::Key;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::sync::{mpsc, oneshot, watch};
@@ -125,6 +129,8 @@ pub(crate) struct Shared {
     failure: Mutex<Option<DialError>>,
     /// Where the internet has seen us, the newest first. It outlasts the neighbours who said so.
     outer_ips: Mutex<Vec<IpAddr>>,
+    /// Those that this device offers to the mesh.
+    pub(crate) cores: AtomicU16,
 }
 
 impl Shared {
@@ -153,6 +159,7 @@ impl Shared {
             listening: Mutex::default(),
             failure: Mutex::default(),
             outer_ips: Mutex::default(),
+            cores: AtomicU16::new(0),
         }
     }
 
@@ -212,6 +219,9 @@ pub(crate) enum Command {
     },
     MeshSize {
         reply: oneshot::Sender<usize>,
+    },
+    Survey {
+        reply: oneshot::Sender<MeshSize>,
     },
     Report {
         token: GossipToken,
@@ -560,6 +570,16 @@ impl Handle {
     /// The estimated number of other peers in the mesh. Exact while there are few.
     pub async fn mesh_size(&self) -> Result<usize, Stopped> {
         self.ask(|reply| Command::MeshSize { reply }).await
+    }
+
+    /// Asks the neighbours for the size of the mesh, which may take some round trips.
+    pub async fn survey(&self) -> Result<MeshSize, Stopped> {
+        self.ask(|reply| Command::Survey { reply }).await
+    }
+
+    /// Sets what a [survey](Self::survey) learns of this device. Never waits.
+    pub fn set_cores(&self, cores: u16) {
+        self.shared.cores.store(cores, Ordering::Relaxed);
     }
 
     pub async fn disconnect(&self, peer: PeerId, reason: DisconnectReason) -> Result<(), Stopped> {

@@ -52,6 +52,7 @@ mod lazy;
 mod line;
 mod liveness;
 mod lookup;
+mod mesh_size;
 mod muxer;
 mod names;
 mod nat;
@@ -86,6 +87,7 @@ pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability,
 pub use hindrance::{Hindrance, ReachedLimit};
 pub use libp2p::{Multiaddr, Stream};
 pub use line::Window;
+pub use mesh_size::MeshSize;
 pub use outbox::SendError;
 pub use position::max_depth;
 pub use providers::Provider;

@@ -78,6 +78,11 @@ impl Names {
         self.protocol("origin/1")
     }
 
+    /// The protocol by which a neighbour says how large the mesh is.
+    pub(crate) fn size(&self) -> StreamProtocol {
+        self.protocol("size")
+    }
+
     /// The protocol by which the members of a closed mesh pass on where they are.
     pub(crate) fn listings(&self) -> StreamProtocol {
         self.protocol("listings/1")

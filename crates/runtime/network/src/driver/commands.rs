@@ -40,10 +40,9 @@ impl Driver {
                 self.report_reached();
             }
             Command::MeshSize { reply } => {
-                let connected = self.connected_count();
-                let estimate = self.swarm.behaviour_mut().kademlia.estimate_mesh_size();
-                let _ = reply.send(estimate.max(connected));
+                let _ = reply.send(self.other_peers());
             }
+            Command::Survey { reply } => self.survey(reply),
             Command::Report { token, acceptance } => self.report(&token, acceptance),
             Command::Dial { address, reply } => self.dial(Origin::User(reply), address),
             Command::AddBootstrap(address) => self.add_bootstrap(address),

@@ -3,7 +3,8 @@
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
 //! [`steering`], [`relays`], [`introductions`], [`questions`], [`routes`], [`listeners`],
-//! [`eviction`], [`listings`], [`lookups`], [`origins`], [`probes`], [`relay_limits`], [`commands`].
+//! [`eviction`], [`listings`], [`lookups`], [`origins`], [`probes`], [`relay_limits`], [`size`],
+//! [`commands`].
 
 mod commands;
 mod connections;
@@ -22,6 +23,7 @@ mod relay_limits;
 mod relays;
 mod routes;
 mod sessions;
+mod size;
 mod spans;
 mod steering;
 

@@ -243,6 +243,9 @@ impl Driver {
         if protocol == self.names.origin() {
             return self.tell_origin(peer, stream);
         }
+        if protocol == self.names.size() {
+            return self.tell_size(peer, stream);
+        }
         if protocol == self.names.instance() {
             self.notify(Event::Double);
             return;

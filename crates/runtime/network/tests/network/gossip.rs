@@ -200,3 +200,19 @@ async fn the_size_of_a_small_mesh_is_exact() {
         assert_eq!(node.handle.mesh_size().await, Ok(4));
     }
 }
+
+#[tokio::test]
+async fn a_survey_adds_up_the_cores_that_the_devices_offer_now() {
+    let mut nodes = mesh(3).await;
+    nodes[1].until_connected_to(2).await;
+    for (offered, sum) in [([1, 2, 300], 303), ([0, 2, 4], 6)] {
+        for (node, cores) in nodes.iter().zip(offered) {
+            node.handle.set_cores(cores);
+        }
+        let size = nodes[1].handle.survey().await.expect("it runs");
+        assert_eq!(
+            (size.devices, size.cores, size.is_estimate),
+            (3, sum, false)
+        );
+    }
+}

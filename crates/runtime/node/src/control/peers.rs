@@ -1,7 +1,9 @@
 //! The requests for the connected peers, and for the bootstrap list.
 
 use super::server::ControlServer;
-use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
+use pocketmesh_api::peer::{
+    ADD_BOOTSTRAP, CONNECT, GET_MESH_SIZE, LIST_BOOTSTRAP, LIST_PEERS, MeshSize, REMOVE_BOOTSTRAP,
+};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
 use pocketmesh_host::answers::stopping;
 use pocketmesh_network::{Multiaddr, PeerInfo};
@@ -11,6 +13,7 @@ use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(LIST_PEERS, server, peers);
+    api.on(GET_MESH_SIZE, server, size);
     api.on(CONNECT, server, connect);
     api.on(LIST_BOOTSTRAP, server, bootstrap_list);
     api.on(ADD_BOOTSTRAP, server, bootstrap_add);
@@ -27,6 +30,15 @@ async fn peers(server: &ControlServer, (): ()) -> Answer<Vec<Peer>> {
                 .collect()
         })
         .await
+}
+
+async fn size(server: &ControlServer, (): ()) -> Answer<MeshSize> {
+    let size = server.network.survey().await.map_err(|_| stopping())?;
+    Ok(MeshSize {
+        devices: size.devices,
+        cores: size.cores,
+        is_estimate: size.is_estimate,
+    })
 }
 
 async fn connect(server: &ControlServer, Connect { address }: Connect) -> Answer<Connected> {

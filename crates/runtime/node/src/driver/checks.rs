@@ -61,6 +61,8 @@ impl Driver {
         self.rules.read_if_due(&self.peer, self.home.config());
         effects.extend(self.enforce_rules());
         self.perform(effects).await;
+        let cores = members::open_cores(&self.peer, self.config());
+        self.network().set_cores(cores);
         self.show_card().await;
         let questions = members::questions(&self.peer, self.removals.offers());
         self.owner_log.on_questions(questions);

@@ -46,13 +46,16 @@ pub fn card(peer: &Peer, config: &Config, network: &Handle, offerings: &[Offerin
     let gifts = peer.settlement().is_giving().then_some(FOR_FREE);
     Card {
         version: env!("CARGO_PKG_VERSION").into(),
-        // A private device has slots only for its fleet.
-        cores: if config.provide.private {
-            0
-        } else {
-            peer.capacity().open_slots()
-        },
+        cores: open_cores(peer, config),
         services: names.chain(gifts).map(Into::into).collect(),
+    }
+}
+
+/// The cores that this device offers to its mesh. A private device has slots only for its fleet.
+pub fn open_cores(peer: &Peer, config: &Config) -> u16 {
+    match config.provide.private {
+        true => 0,
+        false => peer.capacity().open_slots(),
     }
 }
 

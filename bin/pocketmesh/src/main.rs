@@ -12,7 +12,7 @@
 //! | `commands` | what each command does |
 //! | `peers` | local meshes |
 //! | `device` | how others reach this device |
-//! | `system` | the start at boot |
+//! | `system` | the start at boot, and copies of this process |
 //! | `cli` | the arguments, their help, and errors in them |
 //! | `services` | the one list of services |
 

@@ -12,6 +12,18 @@ use std::{path::PathBuf, time::Duration};
 pub enum GrantsCommand {
     /// List the grants and denials for single devices, also those of removed ones
     Table,
+    /// End one grant, or all that a person or a device has of its own
+    ///
+    /// `grants` shows the label of each grant, and after `#` the command that this runs. What
+    /// everybody, all members or your fleet may do has only a label.
+    Revoke {
+        /// A label, an owner, OWNER/DEVICE, or a peer id
+        #[arg(value_name = "NAME")]
+        name: String,
+        /// Do not ask before several grants end
+        #[arg(long, short)]
+        yes: bool,
+    },
     /// Give a member's new or returned device the permissions that its owner had here before
     ///
     /// Permissions to run code, to be trusted, or to use your exit or your models end when a device

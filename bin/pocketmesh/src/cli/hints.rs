@@ -35,7 +35,8 @@ const HABITS: &[(&[&str], &[&str])] = &[
     (&["node update"], &["provide", "mesh rename"]),
     (&["network create"], &["mesh create"]),
     (&["create"], &["mesh create", "model add"]),
-    (&["permissions", "access", "revoke"], &["grants"]),
+    (&["permissions", "access"], &["grants"]),
+    (&["revoke"], &["grants revoke"]),
     (&["ls", "list"], &["job list", "model list", "storage ls"]),
     (&["show", "inspect"], &["job describe", "model show"]),
     (

@@ -1,5 +1,7 @@
 //! `grants`: who may do what on this device, and how to revoke it.
 
+mod revoke;
+
 use crate::cli::GrantsCommand;
 use pocketmesh_api::{
     Grant, NativeDevice,
@@ -20,6 +22,7 @@ pub async fn dispatch(context: &Context, command: Option<GrantsCommand>) -> Outc
     match command {
         None => list(context).await?,
         Some(GrantsCommand::Table) => table(context).await?,
+        Some(GrantsCommand::Revoke { name, yes }) => return revoke::run(context, &name, yes).await,
         Some(GrantsCommand::Confirm { name }) => return decide(context, &name, true).await,
         Some(GrantsCommand::Decline { name }) => return decide(context, &name, false).await,
     }
@@ -63,7 +66,8 @@ fn entry(context: &Context, grant: &Grant, own: &[NativeDevice]) -> String {
         }
     }
     let sentence = one_line(&format!("{who} may {}", grant.may));
-    format!("  {sentence}\n    revoke: {} {revoke}\n", context.program)
+    let (program, label) = (&context.program, revoke::label(grant));
+    format!("  {sentence}\n    revoke: {program} grants revoke {label}  # {revoke}\n")
 }
 
 /// The rows of the table that give nothing.

@@ -46,6 +46,27 @@ fn a_deputy_invites_and_removes_while_the_founder_is_off() {
 }
 
 #[test]
+fn a_person_loses_all_grants_at_once_and_others_keep_theirs() {
+    let (founder, _) = founded();
+    let _members = ["ben", "cleo"].map(|it| Member::joined(&founder.ok(&format!("invite {it}"))));
+    founder.wait_for_neighbours(&["ben/pc", "cleo/pc"]);
+    for line in ["trust ben cleo", "support ben --share 10"] {
+        founder.ok(line);
+    }
+    founder.run("grants revoke ben -q").fails(2, &["--yes"]);
+    assert_contains(&founder.ok("grants table"), "ben/pc");
+    founder.ok("grants revoke ben --yes");
+    let table = founder.ok("grants table");
+    assert!(
+        table.contains("cleo/pc") && !table.contains("ben"),
+        "{table}"
+    );
+    founder
+        .run("grants revoke ben")
+        .fails(2, &["names no grant"]);
+}
+
+#[test]
 fn a_verb_after_trust_or_lend_is_a_name_only_if_a_member_has_it() {
     let (founder, _) = founded();
     let _member = Member::joined(&founder.ok("invite ls"));

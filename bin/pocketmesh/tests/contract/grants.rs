@@ -1,4 +1,4 @@
-//! `grants` lists what each service permits, and each listed command revokes its grant.
+//! `grants` lists what each service permits, and `grants revoke` ends each.
 
 use crate::{
     pair::{Checked, Pair, eventually},
@@ -7,8 +7,9 @@ use crate::{
 };
 use serde_json::Value;
 
-/// Runs every listed command, and asserts that exactly its grant is gone. `expected` has the start
-/// of each command, in the order of the list. `run` returns the output of a command line.
+/// Copies every `grants revoke` line, and asserts that exactly its grant is gone. `expected` has the
+/// start of the command behind each, in the order of the list. `run` returns the output of a
+/// command line.
 #[track_caller]
 pub fn revoke_all(run: impl Fn(&str) -> String, expected: &[&str]) {
     let listed = || {
@@ -24,8 +25,12 @@ pub fn revoke_all(run: impl Fn(&str) -> String, expected: &[&str]) {
         let (words, _) = command.split_once("12D3").unwrap_or((command, ""));
         assert!(page.contains(words), "{command} in {page}");
     }
+    let lines = page
+        .lines()
+        .filter_map(|it| it.split_once(" grants revoke "));
+    let mut labels = Vec::from_iter(lines.filter_map(|(_, rest)| rest.split(' ').next()));
     while let Some(command) = commands.pop() {
-        run(&command);
+        run(&format!("grants revoke {}", labels.pop().expect("a line")));
         assert_eq!(listed(), commands, "after `{command}`");
     }
 }

@@ -5,7 +5,7 @@ use pocketmesh_api::{
     JobDetail, WorkerState,
     job::DESCRIBE_JOB,
     reason,
-    story::{GET_STORY, Participant, Story},
+    story::{Checks, GET_STORY, Participant, Story},
 };
 use pocketmesh_cli::{
     context::Context,
@@ -57,9 +57,10 @@ fn page(detail: &JobDetail, story: &Story) -> String {
         return text + "no other device is known to have bid or worked";
     }
     let workers = Vec::from_iter(story.peers.iter().filter(|it| it.work.is_some()));
+    let unit = spending::if_priced(", in nano-credits per gigafuel");
     format!(
         "{text}\n\
-         1. WHO BID: an offer goes out by gossip, and the others' bids set a worker's price\n{}\n\
+         1. WHO BID: an offer goes out by gossip, and the others' bids set a worker's price{unit}\n{}\n\
          2. WHO CHECKED WHOM: {}\n{}\n\
          3. WHO WAS PAID, by signed receipts\n{}{}",
         bids(&story.peers),
@@ -97,23 +98,29 @@ fn bids(peers: &[Participant]) -> Table {
 }
 
 fn checks(workers: &[&Participant]) -> Table {
-    let mut table = Table::new(&["worker", ">agreed", ">wrong", "checked by"]);
+    let columns = ["worker", ">agreed", ">wrong", "checked by", "differed from"];
+    let mut table = Table::new(&columns);
     for it in workers {
         let wrong: u32 = it.checks.iter().map(|checks| checks.differed).sum();
-        let named = it.checks.iter().take(CHECKERS_SHOWN);
-        let mut names =
-            Vec::from_iter(named.map(|it| it.by.map_or("this device".into(), |by| by.short())));
-        if it.checks.len() > CHECKERS_SHOWN {
-            names.push("and others".into());
-        }
         table.row([
             it.peer.short(),
             it.agreed.to_string(),
             wrong.to_string(),
-            names.join(", "),
+            checkers(it.checks.iter()),
+            checkers(it.checks.iter().filter(|checks| checks.differed > 0)),
         ]);
     }
     table
+}
+
+fn checkers<'a>(checks: impl Iterator<Item = &'a Checks>) -> String {
+    let mut names =
+        Vec::from_iter(checks.map(|it| it.by.map_or("this device".into(), |by| by.short())));
+    if names.len() > CHECKERS_SHOWN {
+        names.truncate(CHECKERS_SHOWN);
+        names.push("and others".into());
+    }
+    names.join(", ")
 }
 
 fn pay(workers: &[&Participant]) -> Table {

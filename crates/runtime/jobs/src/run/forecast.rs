@@ -216,7 +216,7 @@ fn changed_time(estimate: &Estimate, before: u64) -> String {
     };
     let each = about(Duration::from_micros(estimate.task_us));
     let all = about(Duration::from_millis(whole_ms(estimate)));
-    format!("tasks take {change} than at first: {each} each, {all} for the job")
+    format!("now {all} for the job; a task takes {each}, {change} than at first")
 }
 
 /// What the job takes from strangers, and what they get for it.

@@ -398,7 +398,7 @@ fn a_change_takes_one_line_that_says_why() {
     let lines = forecast.update(&slow, &promise, &free);
     assert_eq!(
         lines,
-        ["expect  tasks take longer than at first: 3.0 s each, 20 min for the job"]
+        ["expect  now 20 min for the job; a task takes 3.0 s, longer than at first"]
     );
     assert_fits(&lines);
 }

@@ -160,3 +160,19 @@ fn an_acknowledged_job_finds_its_input_in_the_journal_after_a_kill() {
     let _worker = mesh.restart_beside(0, 1);
     assert_eq!(mesh.ok(1, &["job", "watch", &id]).stdout, b"      1 word\n");
 }
+
+#[test]
+fn a_job_that_continues_after_a_kill_keeps_its_input_from_being_collected() {
+    let mesh = Testnet::start(2);
+    mesh.kill(0);
+    let text = mesh.dir().join("text").display().to_string();
+    // Too long for the job's record.
+    fs::write(&text, "word\n".repeat(5_000)).expect("written");
+    let line = "run builtin:wordcount -i {} --replicas 1 --detach";
+    let id = text_of(&mesh.json(1, &typed(line, &[&text]))["id"]);
+    mesh.kill(1);
+    let _requester = mesh.restart(1);
+    mesh.ok(1, &["blob", "gc"]);
+    let _worker = mesh.restart_beside(0, 1);
+    assert_eq!(mesh.ok(1, &["job", "watch", &id]).stdout, b"   5000 word\n");
+}

@@ -386,7 +386,16 @@ impl Results {
     /// The jobs that have a folder here.
     pub fn jobs(&self) -> impl Iterator<Item = JobId> {
         let folders = fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        folders.filter_map(|folder| Some(JobId(folder.file_name().to_str()?.parse().ok()?)))
+        folders.filter_map(|folder| job_of_folder(&folder))
+    }
+
+    /// The same, or an error if one may be missing.
+    pub fn all_jobs(&self) -> io::Result<BTreeSet<JobId>> {
+        let folders = match fs::read_dir(&self.folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
+            folders => folders?.collect::<io::Result<Vec<_>>>()?,
+        };
+        Ok(folders.iter().filter_map(job_of_folder).collect())
     }
 
     /// Whether the folder of a job has any results.
@@ -625,8 +634,12 @@ impl<I: Iterator<Item = io::Result<Box<dyn BufRead + Send>>>> Read for Joined<I>
     }
 }
 
+fn job_of_folder(folder: &fs::DirEntry) -> Option<JobId> {
+    Some(JobId(folder.file_name().to_str()?.parse().ok()?))
+}
+
 /// Whether any output of a task is in the blob store.
-fn has_blobs(task: &FinalTask) -> bool {
+pub fn has_blobs(task: &FinalTask) -> bool {
     let has_files = task.outcome.is_some_and(|outcome| outcome.files.len > 0);
     has_files || stream_blobs(task).next().is_some()
 }

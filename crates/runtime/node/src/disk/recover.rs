@@ -233,6 +233,7 @@ impl<'a> Replay<'a> {
             })
         });
         self.restorer.hold_unknown(self.peer.jobs());
+        self.restorer.pin_inputs(self.peer.jobs());
         self.restore_blobs();
         opened
     }
@@ -348,7 +349,10 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
             if restorer.is_removed(&id) {
                 return Ok(());
             }
-            pins::pin_inputs(store, job, &id);
+            // Other jobs need no inputs once they have ended, which only a later record tells.
+            if reduce.is_some() || job.native.as_ref().is_some_and(|native| native.rows) {
+                pins::pin_inputs(store, job, &id);
+            }
             pins::pin_names(store, job, inputs.names(), &id);
             store.pin(origins.id, id.0);
             if let Some(reduce) = reduce {

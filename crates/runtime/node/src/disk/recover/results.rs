@@ -5,7 +5,8 @@ use crate::{
     compute::{
         pins,
         results::{
-            ResultFilter, Results, expected::Expected, has_outputs, output_blobs, pin_outputs,
+            ResultFilter, Results, expected::Expected, has_blobs, has_outputs, output_blobs,
+            pin_outputs,
         },
     },
     disk::{set_aside, upgrade},
@@ -35,6 +36,8 @@ pub struct Restorer<'a> {
     rewritten: BTreeSet<JobId>,
     /// The jobs that a later record removes. Their results would be written and synced in vain.
     removed: BTreeSet<JobId>,
+    /// The jobs that had a folder before the replay; small ones have none. `None` if that is unknown.
+    with_folders: Option<BTreeSet<JobId>>,
     is_only_copy: Arc<AtomicBool>,
 }
 
@@ -47,6 +50,7 @@ impl<'a> Restorer<'a> {
             listed: BTreeSet::new(),
             rewritten: BTreeSet::new(),
             removed: BTreeSet::new(),
+            with_folders: results.all_jobs().ok(),
             is_only_copy: Arc::default(),
         }
     }
@@ -59,6 +63,11 @@ impl<'a> Restorer<'a> {
     /// Whether the journal removes this job, so that it needs neither files nor pins.
     pub fn is_removed(&self, job: &JobId) -> bool {
         self.removed.contains(job)
+    }
+
+    /// False only if it is certain that there is nothing to look for on the disk.
+    fn may_have_folder(&self, job: &JobId) -> bool {
+        self.with_folders.as_ref().is_none_or(|it| it.contains(job))
     }
 
     /// Remembers the final results that a record takes back. Files that were synced have only the
@@ -80,7 +89,7 @@ impl<'a> Restorer<'a> {
         }
         let written = self.write(job, tasks);
         // The outputs of a released job may be gone. Its results count all the same.
-        if !self.results.is_released(job) {
+        if tasks.iter().any(has_blobs) && !self.results.is_released(job) {
             // A power cut may have lost blobs that were not synced. Then the result must not
             // count as final. Its other outputs stay, in case the owner restores that file.
             pin_outputs(self.store, job, tasks);
@@ -112,9 +121,7 @@ impl<'a> Restorer<'a> {
 
     fn write(&mut self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
         // Files that were not synced may be torn, or ahead of the journal.
-        if self.listed.insert(*job)
-            && (upgrade::has_old_rows(&self.results.folder_of(job)) || !self.results.is_intact(job))
-        {
+        if self.listed.insert(*job) && !self.has_synced_files(job) {
             self.rewritten.insert(*job);
             self.results.clear(job)?;
         }
@@ -122,6 +129,12 @@ impl<'a> Restorer<'a> {
             self.results.put(job, tasks)?;
         }
         Ok(())
+    }
+
+    fn has_synced_files(&self, job: &JobId) -> bool {
+        self.may_have_folder(job)
+            && !upgrade::has_old_rows(&self.results.folder_of(job))
+            && self.results.is_intact(job)
     }
 
     /// The owner has fetched a job's result, or has removed the job.
@@ -134,7 +147,7 @@ impl<'a> Restorer<'a> {
             self.store.forget_in_memory(job.0);
         }
         // The daemon may have stopped before it had removed the files.
-        if is_removed && self.results.folder_of(job).exists() {
+        if is_removed && self.may_have_folder(job) {
             self.results.clear(job)?;
         }
         Ok(())
@@ -206,6 +219,17 @@ impl<'a> Restorer<'a> {
         Ok(finals)
     }
 
+    /// Pins the inputs that running jobs need, and those for a rerun of lost results. Call this
+    /// before any blob is stored.
+    pub fn pin_inputs(&self, jobs: &Jobs) {
+        let lost = BTreeSet::from_iter(self.results.losses().all().keys().copied());
+        for job in jobs.iter().filter(|job| !self.is_removed(&job.id())) {
+            if !job.is_over() || lost.contains(&job.id()) {
+                pins::pin_inputs(self.store, job.spec(), &job.id());
+            }
+        }
+    }
+
     /// Sets aside the results of jobs that the journal does not know. Call this before any blob is
     /// stored, which could evict their outputs.
     pub fn hold_unknown(&self, jobs: &Jobs) {
@@ -237,10 +261,17 @@ impl<'a> Restorer<'a> {
                 tracing::warn!(%error, "failed to remove left-over results");
             }
         }
+        // The replay may have added folders.
+        let with_folders = self.results.all_jobs().ok();
         for job in jobs.iter().filter(|job| !self.is_removed(&job.id())) {
             pins::release(self.store, jobs, &job.id());
-            self.results.retractions().restore(&job.id(), job.is_over());
-            self.results.inheritances().restore(&job.id());
+            if with_folders
+                .as_ref()
+                .is_none_or(|it| it.contains(&job.id()))
+            {
+                self.results.retractions().restore(&job.id(), job.is_over());
+                self.results.inheritances().restore(&job.id());
+            }
         }
         self.settle_losses(jobs);
         for id in self.results.losses().all().keys() {

@@ -10,8 +10,8 @@ BOOT = "for script in ~/.termux/boot/*; do $script; done"
 class Phone(Peer):
     """Each command enters the jail anew, and all its processes end with it."""
 
-    def __init__(self, lab, processor):
-        self.lab, self.host = lab, lab.home(CABLE)
+    def __init__(self, lab, processor, line=CABLE):
+        self.lab, self.host = lab, lab.home(line)
         self.folder = lab.folder / "phone"
         self.files = self.folder / "home"
         # The kernel names its own processor, also to a program in the emulator.

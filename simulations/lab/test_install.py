@@ -1,4 +1,4 @@
-"""`invite --install`: from one line to a member, on machines that have no pocketmesh.
+"""`invite --install` and `testnet --open`: from one line to a member, on bare machines.
 
 `--long` needs the packages of a release in `POCKETMESH_PACKAGES`, and an unpacked Debian without
 further packages in `POCKETMESH_BARE`. `just long first-task` makes that, and runs it. The phone
@@ -8,8 +8,10 @@ prefers the package for ARM64, which on another processor needs `qemu-aarch64-st
 import json
 import os
 import platform
+import re
 import shlex
 import shutil
+import tarfile
 import time
 from functools import partial
 from http.server import HTTPServer, SimpleHTTPRequestHandler
@@ -17,11 +19,13 @@ from pathlib import Path
 
 import pytest
 from exits import Names, Web, enable, proxy
-from jail import Phone
+from jail import ENTER, Phone
 from jobs import Job, primes
-from lab import BINARY, CABLE, IS_LONG, MIB, REPOSITORY, run, until, write
+from lab import BINARY, CABLE, DSL, IS_LONG, MIB, MOBILE, REPOSITORY, run, until, write
+from lab.links import Link
 from models import MADE_LLAMA, start_hub
 from sites import Site
+from test_testnet import Testnet
 
 # What the line and the installer may expect of any Linux.
 ESSENTIAL = "cp grep gzip mkdir mktemp mv rm sh sha256sum tar timeout uname"
@@ -57,8 +61,8 @@ def publish(founder, packages):
 class Linux:
     """A user whose machine has only these programs beside the essential ones."""
 
-    def __init__(self, lab, *programs):
-        self.host = lab.home(CABLE)
+    def __init__(self, lab, *programs, line=CABLE):
+        self.host = lab.home(line)
         self.home = lab.folder / "-".join(["user", *programs])
         self.installed = self.home / ".local/bin/pocketmesh"
         (self.home / "tools").mkdir(parents=True)
@@ -207,6 +211,54 @@ def test_an_older_release_does_not_replace_a_newer_one(lab, founder, packages):
     write(user.home, {".local/share/pocketmesh/version": "99\n"})
     assert "stays as it is" in user.types(publish(founder, packages), code=1).stderr
     assert user.installed.read_text() == newer
+
+
+def add_package_for_phones(packages, wanted):
+    """Without a build for ARM64, this machine's binary stands in."""
+    if (packages / wanted.name).exists():
+        shutil.copy(packages / wanted.name, wanted)
+        return
+    [own] = packages.glob("*.tar.gz")
+    old, new = (it.name.removesuffix(".tar.gz") for it in (own, wanted))
+    with tarfile.open(own) as source, tarfile.open(wanted, "w:gz", compresslevel=0) as target:
+        for member in source:
+            content = source.extractfile(member)
+            target.addfile(member.replace(name=member.name.replace(old, new)), content)
+
+
+def test_a_testnet_takes_a_bare_pc_and_a_bare_phone_to_a_checked_result(lab, packages):
+    server = lab.server(Link(200_000, 200_000, rtt_ms=10, has_ipv6=True))
+    server.sh("ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+    testnet = Testnet(lab, host=server)
+    phone = Phone(lab, "aarch64", MOBILE if IS_LONG else CABLE)
+    refused = phone.host.run(ENTER, phone.folder, "sh", "-c", testnet.ready["install"], code=1)
+    assert "no package for aarch64" in refused.stderr
+    assert testnet.ready["qr_code"] == testnet.ready["join"]
+
+    testnet.stop()
+    version = run(BINARY, "--version").stdout.split()[1]
+    folder = Path(testnet.ready["dir"])
+    name = f"pocketmesh-{version}-aarch64-unknown-linux-musl.tar.gz"
+    add_package_for_phones(packages, folder / "packages" / name)
+    testnet.start()
+
+    pc = Linux(lab, "wget", line=DSL if IS_LONG else CABLE)
+    for device, line in [(pc, testnet.ready["install"]), (phone, testnet.ready["qr_code"])]:
+        began = time.monotonic()
+        ran = device.types(line)
+        assert "complete" in ran.stdout and "WHO CHECKED WHOM" in ran.stdout, ran.stdout
+        [size] = re.findall(r"\((\d+ MiB)\)", ran.stderr)
+        print(f"{type(device).__name__}: {size}, a result after {time.monotonic() - began:.0f} s")
+
+    changed = forger(lab, folder / "downloads", "install-*.sh")
+    line = re.sub(r"u=\S+", f"u={changed}", testnet.ready["qr_code"])
+    refused = phone.host.run(ENTER, phone.folder, "sh", "-c", line, code=1)
+    assert "did NOT match" in refused.stderr and "downloading" not in refused.stderr
+
+    testnet.stop()
+    closed = lab.spawn(server, BINARY, "--json", "testnet", "--peers", "2", "--dir", folder)
+    closed.stdout.readline()
+    assert ":21007" not in server.run("ss", "-ltn").stdout
 
 
 @pytest.mark.skipif(not IS_LONG, reason="is a long form")

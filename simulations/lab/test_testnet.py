@@ -53,6 +53,7 @@ def story_of_a_trial(newcomer):
     workers = [it for it in newcomer.json("job", "story", job["id"])["peers"] if it["work"]]
     assert any(check["agreed"] and check["by"] for it in workers for check in it["checks"]), text
     assert all(it["found"] and it["asked"] for it in workers), text
+    assert "DIFFERED FROM" in text, text
     return {it["peer"] for it in workers if it["work"]["state"] == "caught"}
 
 
@@ -70,6 +71,8 @@ def test_newcomers_join_by_the_printed_line_and_go_on_without_the_first_host(lab
     cheats = first.ids(saboteur=True) | second.ids(saboteur=True)
     for newcomer in (home, phone):
         assert set() < story_of_a_trial(newcomer) <= cheats
+
+    until(lambda: "12 devices, which offer" in home.cli("status").stdout)
 
     peers = first.ids()
     first.stop()

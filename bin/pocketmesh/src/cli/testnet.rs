@@ -16,7 +16,7 @@ pub struct Testnet {
     /// data folders for the next start.
     #[arg(long, value_name = "HOST", num_args = 0..=1)]
     pub open: Option<Option<String>>,
-    /// With --open: the port of the first peer; the others and the chain follow it
+    /// With --open: the port of the first peer; the others, the chain and the downloads follow it
     #[arg(long, default_value_t = 21001, requires = "open",
         value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub port: u16,

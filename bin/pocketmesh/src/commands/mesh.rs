@@ -2,7 +2,7 @@
 
 pub mod entering;
 mod founding;
-mod install_line;
+pub mod install_line;
 mod invite;
 mod join;
 mod leave;

@@ -1,10 +1,13 @@
 //! `testnet`: a mesh of several peers on this machine, which other machines may join.
 
+mod downloads;
 mod invitation;
+mod packages;
 mod trial;
 
 use crate::cli::{Newcomer, Testnet};
 use crate::peers::mesh::{Mesh, Opening, Plan};
+use downloads::Downloads;
 use invitation::Invitation;
 use pocketmesh_chain_service::test_tokens::{self, TestChain};
 use pocketmesh_cli::{
@@ -21,7 +24,7 @@ use pocketmesh_cli::{
 use pocketmesh_home::address;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 /// A peer with more neighbours than this looks for no more.
@@ -43,8 +46,9 @@ pub async fn run(context: &Context, args: Testnet) -> Outcome {
         .as_ref()
         .map(|_| context.dir.with_added_extension("testnet"));
     let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
-    let plan =
-        Plan::new(args.peers, &args.cheats, 0, args.dir.or(lasting))?.with_opening(opening.clone());
+    let dir = args.dir.or(lasting);
+    let plan = Plan::new(args.peers, &args.cheats, 0, dir.clone())?.with_opening(opening.clone());
+    dir.as_deref().map_or(Ok(()), downloads::close)?;
     context.note(format!("starting {} peers…", args.peers));
     let mut mesh = tokio::select! {
         mesh = Mesh::start(plan) => mesh?,
@@ -92,6 +96,13 @@ async fn opening(args: &Testnet) -> Result<Option<Opening>, Error> {
         let message = format!("strangers cannot use this machine: {}", unsealed::RISK);
         return Err(Error::failed(message));
     }
+    // A peer's own error would advise flags of `daemon`.
+    for port in (0..args.peers).map(|index| opening.port_of(index.into())) {
+        TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).map_err(|error| {
+            Error::failed(format!("cannot listen on port {port}: {error}"))
+                .advise("stop a testnet that runs here, or give this one another --port and --dir")
+        })?;
+    }
     if let Some(name) = host.as_ref().filter(|it| it.parse::<IpAddr>().is_err()) {
         opening.ips = resolve(name).await?;
     }
@@ -115,17 +126,12 @@ async fn start_chain(
     opening: Option<&Opening>,
 ) -> Result<TestChain, Error> {
     let peers = mesh.peers();
-    let has_ip6 = peers[0].listens.iter().any(|it| it.starts_with("/ip6"));
     let address = match opening {
-        Some(opening) if has_ip6 => (
-            IpAddr::from(Ipv6Addr::UNSPECIFIED),
-            opening.port_of(peers.len()),
-        ),
-        Some(opening) => (Ipv4Addr::UNSPECIFIED.into(), opening.port_of(peers.len())),
-        None => (Ipv4Addr::LOCALHOST.into(), 0),
+        Some(opening) => on_all_addresses(mesh, opening.port_of(peers.len())),
+        None => (Ipv4Addr::LOCALHOST, 0).into(),
     };
     context.note("starting the chain…");
-    let chain = TestChain::start(mesh.folder(), address.into()).await?;
+    let chain = TestChain::start(mesh.folder(), address).await?;
     for peer in peers {
         let of_peer = Context {
             dir: peer.dir.clone(),
@@ -136,6 +142,29 @@ async fn start_chain(
         on_disk(&of_peer, move |context| test_tokens::enter(context, &url)).await?;
     }
     Ok(chain)
+}
+
+fn on_all_addresses(mesh: &Mesh, port: u16) -> SocketAddr {
+    let mut listens = mesh.peers()[0].listens.iter();
+    match listens.any(|it| it.starts_with("/ip6")) {
+        true => (Ipv6Addr::UNSPECIFIED, port).into(),
+        false => (Ipv4Addr::UNSPECIFIED, port).into(),
+    }
+}
+
+/// Those who have pocketmesh can join without the downloads, so a failure stops nothing.
+async fn start_downloads(context: &Context, mesh: &Mesh, opening: &Opening) -> Option<Downloads> {
+    context.note("packing pocketmesh for newcomers…");
+    // The port between is the chain's.
+    let listen = on_all_addresses(mesh, opening.port_of(mesh.peers().len() + 1));
+    let served = downloads::serve(mesh.folder(), listen).await;
+    let warn = |error: &Error| {
+        context.note(format!(
+            "warning: newcomers cannot download pocketmesh here: {}",
+            error.message()
+        ));
+    };
+    served.inspect_err(warn).ok()
 }
 
 /// Prints the peers, then reports each one that stops. Returns only on an error.
@@ -150,7 +179,8 @@ async fn watch(
     if has_chain {
         chain = Some(start_chain(context, mesh, opening).await?);
     }
-    if let Some(invitation) = &mut invitation {
+    if let Some((invitation, opening)) = invitation.as_mut().zip(opening) {
+        invitation.downloads = start_downloads(context, mesh, opening).await;
         invitation.chain = chain.as_ref().map(|it| it.url(&invitation.url_host()));
     }
     let wanted = NEIGHBOURS_ENOUGH.min(mesh.peers().len() - 1);
@@ -187,6 +217,8 @@ async fn show(
             "dir": mesh.folder(), "peers": peers.collect::<Vec<_>>(),
             "bootstrap": invitation.map(Invitation::addresses),
             "join": invitation.map(Invitation::line),
+            "install": invitation.and_then(Invitation::install_line),
+            "qr_code": invitation.map(Invitation::scanned),
         }));
     }
     let mut table = Table::new(&["data folder", "peer", "address", ">peers", ">pid", ""]);

@@ -11,7 +11,7 @@ mod child;
 mod opening;
 
 pub use books::Books;
-pub use child::{Child, NETWORK};
+pub use child::{Child, NETWORK, peer_dir};
 pub use opening::Opening;
 
 use crate::cli::Cheats;

@@ -4,12 +4,13 @@
 use parking_lot::Mutex;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store};
-use pocketmesh_io::atomic_file::{Access, PendingFile};
+use pocketmesh_io::atomic_file::{self, Access, PendingFile};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_sandbox::Target;
 use pocketmesh_types::{BlobId, Hash, Output};
 use serde::{Deserialize, Serialize};
 use std::{
+    ffi::OsStr,
     fs::{self, File},
     io::{self, Read, Seek, Write},
     path::{Path, PathBuf},
@@ -62,7 +63,7 @@ impl Listing {
         let code = code.map_err(io::Error::other)?;
         let compressed = compress(&mut code.as_slice(), Vec::new())?;
         fs::create_dir_all(folder)?;
-        pocketmesh_io::atomic_file::replace(&path, &compressed, Access::Everyone)?;
+        atomic_file::replace(&path, &compressed, Access::Everyone)?;
         Ok(Self {
             file,
             target: target.name().into(),
@@ -157,6 +158,19 @@ impl CodeFiles {
         compress(code, PendingFile::new_in(cache, Access::Owner)?)?.commit(&path)?;
         self.refused.lock().retain(|refused| *refused != path);
         Ok(())
+    }
+
+    /// Keeps a compressed file of any target for peers, if its name is listed. Its bytes are
+    /// checked when it is opened. Blocks.
+    pub fn keep_file(&self, name: &OsStr, bytes: &mut dyn Read) -> io::Result<()> {
+        let listing = LISTED.iter().find(|it| name == it.file.as_str());
+        let Some((listing, cache)) = listing.zip(self.cache.as_deref()) else {
+            return Ok(());
+        };
+        atomic_file::create_folder(cache)?;
+        let mut file = PendingFile::new_in(cache, Access::Owner)?;
+        io::copy(bytes, &mut file)?;
+        file.commit(&cache.join(&listing.file))
     }
 
     /// A peer asks for a blob. If that is one of the files, it enters the store now, and so takes

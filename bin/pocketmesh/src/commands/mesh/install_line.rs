@@ -1,4 +1,4 @@
-//! `invite --install`: one line of shell that installs pocketmesh from a site, and joins.
+//! For `invite --install` and `testnet --open`: one line of shell that installs pocketmesh from a site, and joins.
 //!
 //! The line carries the hash of an installer, and that has the hashes of the packages. So nobody
 //! trusts an edge or the network. specs/guides/install.md.
@@ -10,7 +10,7 @@ use pocketmesh_home::address;
 use pocketmesh_types::text::quoted;
 use std::net::SocketAddr;
 
-/// Its arguments are the hash, the links, the invitation, and further flags of `join`. A bare Debian
+/// Its arguments are the hash, the links, and those of `join`. A bare Debian
 /// has neither curl nor wget, but apt's helper. Interactive shells differ, so all is left to `sh`.
 const FETCH: &str = concat!(
     r#"set -f; f=$(mktemp); trap "rm \"$f\"" 0; for u in $2; do s=${u}install-$1.sh; "#,
@@ -31,14 +31,19 @@ pub struct Installer {
 }
 
 impl Installer {
+    /// A shell must take each link as one word.
+    pub fn new(sha256: String, mut links: Vec<String>) -> Self {
+        links.sort_by_key(|link| scope_of(link));
+        links.truncate(LINKS_MAX);
+        Self { sha256, links }
+    }
+
     /// That of the newest own site which has one, beside a tar file.
     pub async fn find(context: &Context) -> Result<Self, Error> {
         services::require("site")?;
         for service in &context.services {
-            if let Some((sha256, mut links)) = service.published(context, installer_in).await? {
-                links.sort_by_key(|link| scope_of(link));
-                links.truncate(LINKS_MAX);
-                return Ok(Self { sha256, links });
+            if let Some((sha256, links)) = service.published(context, installer_in).await? {
+                return Ok(Self::new(sha256, links));
             }
         }
         Err(Error::failed(format!(
@@ -63,12 +68,27 @@ impl Installer {
         })
     }
 
-    /// The line for one invitation.
-    pub fn line(&self, invitation: &str) -> String {
+    /// The line that gives these arguments to `join`.
+    pub fn line(&self, join: &[String]) -> String {
         let links = self.links.join(" ");
-        let words = ["sh", "-c", FETCH, "sh", &self.sha256, &links, invitation];
-        words.map(quoted).join(" ")
+        let words = ["sh", "-c", FETCH, "sh", &self.sha256, &links];
+        format!("{} {}", words.map(quoted).join(" "), arguments(join))
     }
+
+    /// The same for a QR code that fits a terminal. It tries one link, and only with Termux's curl.
+    pub fn line_for_termux(&self, join: &[String]) -> String {
+        let link = quoted(self.links.first().map_or("", String::as_str));
+        format!(
+            "h={} u={link} f=$(mktemp); curl -fgo $f \"${{u}}install-$h.sh\" && \
+             echo \"$h  $f\" | sha256sum -c && sh $f \"$u\" {}",
+            self.sha256,
+            arguments(join)
+        )
+    }
+}
+
+fn arguments(words: &[String]) -> String {
+    Vec::from_iter(words.iter().map(|word| quoted(word))).join(" ")
 }
 
 fn installer_in(paths: &[String]) -> Option<String> {

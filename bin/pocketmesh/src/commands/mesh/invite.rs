@@ -74,7 +74,9 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
         let replaced = Vec::from_iter(invitation.replaces.iter().map(|it| it.peer));
         consequences::warn_of_removal(context, &replaced).await;
         invitations.push(Handout {
-            line: installer.as_ref().map(|it| it.line(&invitation.code)),
+            line: installer
+                .as_ref()
+                .map(|it| it.line(std::slice::from_ref(&invitation.code))),
             invitation,
         });
     }

@@ -1,5 +1,7 @@
 //! The lines with which other machines join an open testnet.
 
+use super::downloads::Downloads;
+use crate::commands::mesh::install_line::Installer;
 use crate::peers::mesh::{Mesh, Opening};
 use pocketmesh_api::mesh::Scope;
 use pocketmesh_cli::{outcome::Error, ui::qr};
@@ -18,6 +20,7 @@ pub struct Invitation {
     ports: std::ops::RangeInclusive<u16>,
     /// The value of `join --chain`, if the testnet has a chain.
     pub chain: Option<String>,
+    pub downloads: Option<Downloads>,
 }
 
 impl Invitation {
@@ -36,17 +39,14 @@ impl Invitation {
             hosts,
             ports: opening.port_of(0)..=opening.port_of(mesh.peers().len() - 1),
             chain: None,
+            downloads: None,
         })
     }
 
     /// The host that reaches furthest, as a URL names it.
     pub fn url_host(&self) -> String {
         let host = self.hosts.iter().min_by_key(|it| scope(it));
-        let host = host.map_or("", String::as_str);
-        match host.strip_prefix("/ip6/") {
-            Some(ip) => format!("[{ip}]"),
-            None => host.rsplit('/').next().unwrap_or_default().into(),
-        }
+        in_url(host.map_or("", String::as_str))
     }
 
     /// The bootstrap addresses.
@@ -58,29 +58,75 @@ impl Invitation {
         self.hosts.iter().flat_map(of_host).collect()
     }
 
-    /// The command for a newcomer.
+    fn join_arguments(&self) -> Vec<String> {
+        let chain = self
+            .chain
+            .iter()
+            .flat_map(|it| ["--chain".into(), it.clone()]);
+        self.addresses().into_iter().chain(chain).collect()
+    }
+
+    /// The command for a newcomer that has pocketmesh.
     pub fn line(&self) -> String {
-        let chain = self.chain.as_ref().map(|it| format!(" --chain {it}"));
-        let addresses = self.addresses().join(" ");
-        format!("pocketmesh join {addresses}{}", chain.unwrap_or_default())
+        format!("pocketmesh join {}", self.join_arguments().join(" "))
+    }
+
+    fn installer(&self) -> Option<Installer> {
+        let Downloads {
+            port, site, sha256, ..
+        } = self.downloads.as_ref()?;
+        let link = |host: &String| format!("http://{}:{port}/{site}/", in_url(host));
+        let links = self.hosts.iter().map(link).collect();
+        Some(Installer::new(sha256.clone(), links))
+    }
+
+    /// The command that also installs pocketmesh, and runs a first job.
+    pub fn install_line(&self) -> Option<String> {
+        Some(self.installer()?.line(&self.join_arguments()))
+    }
+
+    /// The text of the QR code, which is for a phone.
+    pub fn scanned(&self) -> String {
+        let has_phones = self
+            .downloads
+            .as_ref()
+            .is_some_and(|it| it.missing.is_none());
+        match self.installer().filter(|_| has_phones) {
+            Some(installer) => installer.line_for_termux(&self.join_arguments()),
+            None => self.line(),
+        }
     }
 
     pub fn text(&self) -> Result<String, Error> {
-        let line = self.line();
-        let picture = if std::io::stdout().is_terminal() {
-            qr::picture(&line)? + "\n"
-        } else {
-            String::new()
-        };
-        Ok(format!(
-            "{picture}{}. On a laptop, or in Termux:\n  {line}\nthen see the mesh work:\n  \
-             pocketmesh testnet try",
-            self.who_can_join()
-        ))
+        let mut text = String::new();
+        if std::io::stdout().is_terminal() {
+            text += &format!("{}\n", qr::picture(&self.scanned())?);
+        }
+        text += &format!(
+            "{}. On a laptop, or in Termux:\n  {}\nthen see the mesh work:\n  pocketmesh testnet try\n",
+            self.who_can_join(),
+            self.line()
+        );
+        if let Some(line) = self.install_line() {
+            text += &format!(
+                "\non a device without pocketmesh, this line installs it and does both:\n  {line}\n"
+            );
+        }
+        if let Some(missing) = self.downloads.as_ref().and_then(|it| it.missing.as_ref()) {
+            text += &format!(
+                "phones cannot use it yet. Copy their package from `just dist` to this path, and start again:\n  {}\n",
+                missing.display()
+            );
+        }
+        Ok(text)
     }
 
     fn who_can_join(&self) -> String {
-        let ports = format!("the ports {} to {}", self.ports.start(), self.ports.end());
+        let last = self
+            .downloads
+            .as_ref()
+            .map_or(*self.ports.end(), |it| it.port);
+        let ports = format!("the ports {} to {last}", self.ports.start());
         let reaches = format!("who reaches {ports}, over TCP and UDP, can join");
         let forward = format!("forward {ports}, and use `--open HOST`");
         let mut hosts = self.hosts.iter();
@@ -111,6 +157,14 @@ fn own_hosts(listens: &[String], routes: &[IpAddr]) -> Vec<String> {
     }
     let reach = |it: &String| (scope(it), it.starts_with("/ip6"));
     Vec::from_iter(listened.into_iter().min_by_key(reach))
+}
+
+/// `[2001:db8::1]` of `/ip6/2001:db8::1`.
+fn in_url(host: &str) -> String {
+    match host.strip_prefix("/ip6/") {
+        Some(ip) => format!("[{ip}]"),
+        None => host.rsplit('/').next().unwrap_or_default().into(),
+    }
 }
 
 /// `/ip4/203.0.113.7` of `/ip4/203.0.113.7/tcp/21001`.
@@ -156,6 +210,7 @@ mod tests {
                 hosts: hosts.iter().map(ToString::to_string).collect(),
                 ports: 21001..=21005,
                 chain: None,
+                downloads: None,
             };
             let text = invitation.who_can_join();
             assert!(text.contains(who), "{text}");

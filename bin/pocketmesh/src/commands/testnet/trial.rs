@@ -8,6 +8,7 @@ use pocketmesh_cli::{
     context::Context,
     outcome::{Error, Outcome},
 };
+use pocketmesh_home::Home;
 use pocketmesh_jobs::run;
 use std::time::Duration;
 
@@ -18,6 +19,12 @@ const JOB: &str =
 const FIND_WITHIN: Duration = Duration::from_secs(30);
 
 pub async fn run(context: &Context) -> Outcome {
+    if !Home::is_initialised(&context.dir) {
+        let error = Error::failed("this device has not joined a testnet");
+        return Err(
+            error.advise("paste the line that `pocketmesh testnet --open` has printed at its host")
+        );
+    }
     let client = context.client();
     // This fails at once if no daemon runs.
     client.call(LIST_PEERS, ()).await?;
@@ -31,8 +38,9 @@ pub async fn run(context: &Context) -> Outcome {
         )));
     }
     context.note(format!(
-        "the peers of a testnet's host share one address, so they would not check each other.\n\
-         for this trial only, they count as independent:\n  {} run {}",
+        "each task of this trial prints the number of primes in a range.\n\
+         the peers of a testnet's host share one address, so they would not check each other.\n\
+         here only, they count as independent:\n  {} run {}",
         context.program,
         JOB.replace("{index}", "'{index}'")
     ));

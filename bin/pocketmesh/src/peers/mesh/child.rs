@@ -1,6 +1,7 @@
 //! One peer of a local mesh: a child process that runs a daemon.
 
 use super::Opening;
+use crate::system::itself;
 use pocketmesh_api::Client;
 use pocketmesh_cli::outcome::Error;
 use pocketmesh_home::{Home, InitOptions};
@@ -13,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-use tokio::process::{ChildStdin, ChildStdout, Command};
+use tokio::process::{ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
 /// A network of its own, so that no other peer joins by accident.
@@ -81,7 +82,7 @@ impl Child {
         role: Role,
         setup: &Setup,
     ) -> Result<Self, Error> {
-        let dir = folder.join(format!("peer-{index}"));
+        let dir = peer_dir(folder, index);
         prepare(&dir, index, setup)?;
         let log = folder.join(format!("peer-{index}.log"));
         let mut process =
@@ -147,6 +148,11 @@ impl Child {
     }
 }
 
+/// The data folder of a peer, in the folder of its mesh.
+pub fn peer_dir(folder: &Path, index: usize) -> PathBuf {
+    folder.join(format!("peer-{index}"))
+}
+
 /// Creates the data folder of a peer if there is none, and changes its settings.
 fn prepare(dir: &Path, index: usize, setup: &Setup) -> Result<(), Error> {
     if !Home::is_initialised(dir) {
@@ -178,8 +184,7 @@ fn spawn(
     (index, role): (usize, &Role),
     setup: &Setup,
 ) -> io::Result<tokio::process::Child> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.arg("--data-dir").arg(dir);
+    let mut command = itself::command(dir)?;
     command.args(["--json", "daemon", "--no-mdns", "--until-stdin-ends"]);
     // At idle priority, any busy program of this machine would leave the workers no time.
     command.arg("--dedicated");
@@ -215,8 +220,7 @@ fn spawn(
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(File::create(log)?)
-        .process_group(0)
-        .kill_on_drop(true);
+        .process_group(0);
     command.spawn()
 }
 
@@ -243,5 +247,5 @@ fn did_not_start(index: usize, log: &Path, what: &str) -> Error {
         .rev()
         .find(|line| !line.trim().is_empty())
         .unwrap_or(what);
-    failed(index, &why)
+    failed(index, &why.trim_start_matches("error: "))
 }

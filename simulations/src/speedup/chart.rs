@@ -6,10 +6,14 @@ use crate::svg::{self, Line, Panel};
 const TASKS: u32 = 1_000;
 const TASK_S: u64 = 30;
 const WORKERS: [u32; 6] = [2, 5, 10, 20, 30, 40];
-const LINES: [(Relation, &str); 3] = [
+const LINES: [(Relation, &str); 4] = [
     (Relation::Trusted, "trusted"),
-    (Relation::Strangers, "checked, on separate networks"),
-    (Relation::Room, "checked, all behind one router"),
+    (Relation::Strangers, "checked"),
+    (
+        Relation::RelayedWithCheat,
+        "checked, with relays and a cheat",
+    ),
+    (Relation::Room, "checked, behind one router"),
 ];
 
 /// Returns the chart as SVG, and prints each point as soon as it is known.
@@ -34,7 +38,7 @@ pub fn chart(seeds: u64, mut print: impl FnMut(&str)) -> anyhow::Result<String> 
     };
     let headline = "Speed-up over one laptop with four cores";
     let about = format!(
-        "Simulated: default settings, equally fast cores, honest devices that stay online; mean of \
+        "Simulated: default settings, equally fast cores, devices that stay online; mean of \
          {seeds} seeds"
     );
     Ok(svg::draw(headline, &about, &[panel]))

@@ -1,10 +1,10 @@
-//! One job of a laptop among honest workers, all with the daemon's default settings.
+//! One job of a laptop among its workers, all with the daemon's default settings.
 
 use crate::{
     Report, Scenario, World,
     report::RunInfo,
     rng::SimRng,
-    scenario::{CheckPolicy, Churn, Fleet, PeerGroup},
+    scenario::{Behaviour, CheckPolicy, Churn, Fleet, PeerGroup},
     truth::{FUEL_PER_MS, JobFacts},
     uplinks::Uplink,
 };
@@ -30,6 +30,8 @@ pub enum Relation {
     Strangers,
     /// All are behind one router
     Room,
+    /// All devices are behind a relay, and one worker lies in every result
+    RelayedWithCheat,
     /// All belong to the laptop's owner
     Fleet,
     /// Each has an address of its own, and the laptop's owner trusts them
@@ -140,6 +142,18 @@ impl Scene {
             group.churn = self.churn;
             if matches!(self.relation, Relation::Room | Relation::TrustedRoom) {
                 group.per_prefix = count;
+            }
+        }
+        if self.relation == Relation::RelayedWithCheat {
+            plan.peers[1].count -= 1;
+            plan.peers.push(PeerGroup {
+                name: "cheat".into(),
+                count: 1,
+                behaviour: Behaviour::Wrong,
+                ..plan.peers[1].clone()
+            });
+            for group in &mut plan.peers {
+                group.is_relayed = true;
             }
         }
         if self.crowd > 0 {

@@ -28,7 +28,7 @@ from sites import Site
 from test_testnet import Testnet
 
 # What the line and the installer may expect of any Linux.
-ESSENTIAL = "cp grep gzip mkdir mktemp mv rm sh sha256sum tar timeout uname"
+ESSENTIAL = "cat cp grep gzip mkdir mktemp mv rm sh sha256sum tar timeout uname"
 INSTALLER = f"install-{'0' * 64}.sh"
 
 # One process makes the packages, and runs all these tests.

@@ -160,7 +160,7 @@ async fn start_downloads(context: &Context, mesh: &Mesh, opening: &Opening) -> O
     let served = downloads::serve(mesh.folder(), listen).await;
     let warn = |error: &Error| {
         context.note(format!(
-            "warning: newcomers cannot download pocketmesh here: {}",
+            "warning: this start has no line that installs pocketmesh: {}",
             error.message()
         ));
     };

@@ -62,8 +62,12 @@ pub fn prepare(
     for name in &names {
         let source = given.join(name);
         let fill = |tar: &mut Tar| copy_without_code(&source, code, tar);
-        refresh(&source, &served.join(name), Compression::default(), fill)
-            .map_err(|error| io::Error::other(format!("{}: {error}", source.display())))?;
+        refresh(&source, &served.join(name), Compression::default(), fill).map_err(|error| {
+            let source = source.display();
+            io::Error::other(format!(
+                "cannot pack {source} ({error}): copy it again, or remove it"
+            ))
+        })?;
     }
     if !names.contains(&static_package(ARCH)) {
         let name = cfg_select! {

@@ -250,7 +250,7 @@ def test_a_testnet_takes_a_bare_pc_and_a_bare_phone_to_a_checked_result(lab, pac
         [size] = re.findall(r"\((\d+ MiB)\)", ran.stderr)
         print(f"{type(device).__name__}: {size}, a result after {time.monotonic() - began:.0f} s")
 
-    changed = forger(lab, folder / "downloads", "install-*.sh")
+    changed = forger(lab, folder / "peer-0.downloads", "install-*.sh")
     line = re.sub(r"u=\S+", f"u={changed}", testnet.ready["qr_code"])
     refused = phone.host.run(ENTER, phone.folder, "sh", "-c", line, code=1)
     assert "did NOT match" in refused.stderr and "downloading" not in refused.stderr

@@ -100,6 +100,15 @@ def test_the_line_of_a_laptop_with_docker_works_next_door_and_over_ipv6(lab):
         assert newcomer.neighbours() & testnet.ids()
 
 
+def test_a_testnet_leaves_the_downloads_of_its_owner_alone(lab):
+    own = lab.folder / "owner" / "downloads" / "thesis.pdf"
+    own.parent.mkdir(parents=True)
+    own.write_text("the only copy")
+    Testnet(lab, "--peers", "1", "--dir", own.parent.parent)
+    assert list(own.parent.iterdir()) == [own]
+    assert own.read_text() == "the only copy"
+
+
 STEPS = """
 mesh = true
 

@@ -15,9 +15,11 @@ use std::{
     process::Stdio,
 };
 
-/// In the testnet's folder: where the host puts tar files, and what is published.
+/// In the testnet's folder: where the host puts tar files.
 const GIVEN: &str = "packages";
-const SERVED: &str = "downloads";
+/// What is published. All other files in it are removed, and `--dir` may name a folder that is in
+/// use, so this must be a name that nobody else gives.
+const SERVED: &str = "peer-0.downloads";
 
 /// The site with the packages.
 #[derive(Debug)]

@@ -23,7 +23,6 @@ mod relay_limits;
 mod relays;
 mod routes;
 mod sessions;
-mod size;
 mod spans;
 mod steering;
 

@@ -1,15 +1,17 @@
-//! Asks neighbours for introductions, answers their questions, and passes searches on.
-//! specs/protocol/discovery.md §3.
+//! Asks neighbours for introductions and for the size of the mesh, answers their questions, and
+//! passes searches on. specs/protocol/discovery.md §3, and specs/protocol/network.md §4.
 
 use super::{Driver, relay_limits::Notice};
 use crate::{
     address_book::SignedListing,
     introduction::{self, HOPS_MAX, Question, ROUTES_MAX, Route, Search, Wanted},
     line::Window,
+    mesh_size::{MeshSize, Report},
     providers::Provider,
 };
 use futures::{
-    AsyncWriteExt, StreamExt,
+    AsyncReadExt, AsyncWriteExt, StreamExt,
+    future::join_all,
     stream::{self, BoxStream},
 };
 use libp2p::Stream;
@@ -21,6 +23,7 @@ use std::{
     collections::{BTreeSet, VecDeque},
     future::ready,
     hash::{BuildHasher, RandomState},
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 use tokio::{
@@ -44,6 +47,10 @@ const QUESTIONS_MAX: usize = 512;
 const SEEN_MAX: usize = 256;
 /// The neighbours to which one search is sent.
 const FANOUT_MAX: usize = 12;
+/// Time for an answer about the size of the mesh, for which a person waits.
+const SIZE_ANSWER: Window = Window::new(Duration::from_secs(1), 3);
+/// Neighbours that are asked for it: as many as a device dials. In a larger mesh, they are a sample.
+const SURVEYED_MAX: usize = 32;
 
 type Routes = BoxStream<'static, Route>;
 
@@ -229,5 +236,58 @@ impl Driver {
             _ => stream::empty().boxed(),
         };
         stream::iter(own).chain(further).boxed()
+    }
+
+    /// The estimated number of other peers in the mesh.
+    pub(super) fn other_peers(&mut self) -> usize {
+        let estimate = self.swarm.behaviour_mut().kademlia.estimate_mesh_size();
+        estimate.max(self.connected_count())
+    }
+
+    pub(super) fn survey(&mut self, reply: oneshot::Sender<MeshSize>) {
+        let own = self.own_report();
+        let mut asked = self.mixed(|_, entry| entry.is_live());
+        asked.truncate(SURVEYED_MAX);
+        let answers = Vec::from_iter(asked.into_iter().map(|peer| self.ask_size(peer)));
+        self.questions.tasks.spawn(async move {
+            let answers = Vec::from_iter(join_all(answers).await.into_iter().flatten());
+            // The caller may have stopped waiting for the reply.
+            let _ = reply.send(MeshSize::of(own, &answers));
+            None
+        });
+    }
+
+    fn ask_size(&mut self, peer: PeerId) -> impl Future<Output = Option<Report>> + use<> {
+        let (reply, opened) = oneshot::channel();
+        self.open(peer, self.names.size(), reply);
+        let asking = timeout(self.shared.line.time(SIZE_ANSWER), async move {
+            let mut bytes = [0; Report::BYTES];
+            opened.await.ok()?.ok()?.read_exact(&mut bytes).await.ok()?;
+            Some(Report::decode(bytes))
+        });
+        async move { asking.await.ok()? }
+    }
+
+    pub(super) fn tell_size(&mut self, asker: PeerId, mut stream: Stream) {
+        if !self.questions.admits(asker) {
+            return;
+        }
+        let bytes = self.own_report().encode();
+        let telling = timeout(self.shared.line.time(SIZE_ANSWER), async move {
+            stream.write_all(&bytes).await?;
+            stream.close().await
+        });
+        self.questions.tasks.spawn(async move {
+            // Without an answer, the neighbour estimates our cores.
+            let _ = telling.await;
+            None
+        });
+    }
+
+    fn own_report(&mut self) -> Report {
+        Report {
+            cores: self.shared.cores.load(Ordering::Relaxed),
+            others: self.other_peers().try_into().unwrap_or(u32::MAX),
+        }
     }
 }

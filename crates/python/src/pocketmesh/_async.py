@@ -14,11 +14,9 @@ import httpx
 from . import types
 from ._ahead import BYTES_MAX, ReadAhead
 from ._errors import Error, JobFailed
-from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
+from ._job import ENDED, Data, Options, Result, name_of, open_data, refuse_retractions
 from ._packs import sources_of
 from ._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
-
-_ENDED = ("complete", "partial", "failed", "stopped")
 
 
 class AsyncClient:
@@ -210,7 +208,7 @@ class AsyncJob:
         has_ended = False
         async for update in self._client._lines(f"/v1/jobs/{self.id}/events"):
             if progress := update.get("progress"):
-                has_ended = progress["state"] in _ENDED
+                has_ended = progress["state"] in ENDED
                 yield progress
         if not has_ended:
             raise self._client._endpoint.unavailable("it stopped before the job ended")
@@ -254,7 +252,7 @@ class AsyncJob:
         with suppress(Error):
             count = ahead.plan(index)
             # Until the end, a result can be retracted, and the daemon notes which were fetched.
-            if count and (await self.describe())["summary"]["state"] in _ENDED:
+            if count and (await self.describe())["summary"]["state"] in ENDED:
                 path = f"/v1/jobs/{self.id}/logs?from={index}&count={count}"
                 return ahead.keep(self.id, index, await self._client._bytes(path, BYTES_MAX))
         return None

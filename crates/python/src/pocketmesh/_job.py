@@ -11,6 +11,9 @@ from .types import Limits, Report, Verification
 Data: TypeAlias = bytes | str | os.PathLike[str]
 """The contents of a file as `bytes`, or its path."""
 
+ENDED = ("complete", "partial", "failed", "stopped")
+"""The states of a job that runs no more tasks."""
+
 
 class Options(TypedDict, total=False):
     """Further fields of `types.SubmitJob`, which are passed on as they are."""

@@ -15,11 +15,11 @@ from snakemake_interface_common.exceptions import WorkflowError
 
 from pocketmesh import Client, DaemonUnavailable, Error
 from pocketmesh._binary import find_binary
+from pocketmesh._job import ENDED
 
 from .processes import Finished
 from .task import NO_LOCALE, MustStay, Task
 
-ENDED = ("complete", "partial", "failed", "stopped")
 # The exit code of a shell that lacks a command, and of a task that lacks the locale.
 NOT_FOUND = 127
 POLL_S = 0.2

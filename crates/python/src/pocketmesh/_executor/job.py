@@ -21,6 +21,7 @@ from .._errors import (
     RemoteTraceback,
     TaskFailed,
 )
+from .._job import ENDED
 from .._task.main import NONCE_BYTES
 from .._task.plain import HEAD
 from ..types import JobDetail, JobSummary
@@ -35,7 +36,6 @@ from .environment import with_hint
 from .roads import SITE, Road
 from .runs import ATTACHED_BYTES_MAX, TOO_EXPENSIVE, Run, Runs
 
-_ENDED = ("complete", "partial", "failed", "stopped")
 _EXPLAIN_SECONDS = 2
 """So often we ask the daemon whether a job waits, or why nobody helps with it."""
 
@@ -327,7 +327,7 @@ class Job:
         self._explained = time.monotonic()
         say_findings(summary)
         reason = summary["waits_for"] or summary.get("refused_for")
-        if summary["state"] in _ENDED and self._open:
+        if summary["state"] in ENDED and self._open:
             error = TaskFailed(f"job {self.id[:8]} is {summary['state']}: {summary['message']}")
             self.fail(error)
             self.batch.fail(error)
@@ -343,7 +343,7 @@ class Job:
                 self._effects.folders.renew()
             detail = job.describe()
             summary = detail["summary"]
-            if summary["state"] not in _ENDED:
+            if summary["state"] not in ENDED:
                 return
             self._conclude(summary, detail)
             self._client.post(f"/v1/jobs/{self.id}/fetched")

@@ -35,8 +35,9 @@ class Options(TypedDict, total=False):
     budget: str
     """The most that the job may cost: atto-credits, in decimal digits."""
     deadline_ms: int
-    max_failures: int
     """After this time, the job ends with the results that are final."""
+    max_failures: int
+    """The job stops once so many of its tasks have failed."""
     mesh: bool
     """Whether other peers run all tasks, even if this device could do so within a minute."""
     fleet_only: bool

@@ -1,4 +1,5 @@
-//! For `invite --install` and `testnet --open`: one line of shell that installs pocketmesh from a site, and joins.
+//! For `invite --install` and `testnet --open`: one line of shell that installs pocketmesh from a
+//! site, and joins.
 //!
 //! The line carries the hash of an installer, and that has the hashes of the packages. So nobody
 //! trusts an edge or the network. specs/guides/install.md.

@@ -14,7 +14,7 @@ from ._errors import ApiError, DaemonUnavailable, Error
 TIMEOUT = httpx.Timeout(None, connect=20)
 """Only connecting is limited: compiling takes minutes, and a job may wait for days."""
 
-_VERSION = "0.6.0"
+_VERSION = "0.7.0"
 """Not read from the package's metadata, which a copy of the sources lacks."""
 
 

@@ -196,3 +196,31 @@ fn tasks_differ_in_all_that_programs_take_their_seeds_from() {
         assert_eq!(BTreeSet::from_iter(seeds).len(), TASKS, "{printed}");
     }
 }
+
+/// The ways to recurse through C that take the most of the host's stack for each level.
+const ENDLESS_RECURSIONS: &str = r#"
+import functools, sys
+
+class Endless:
+    def __lt__(self, other): [self, other].sort()
+    def __getattr__(self, name): return self.other
+
+def evaluate(): eval("evaluate()")
+def generate(): yield sum(generate())
+
+@functools.cache
+def depth(n): return n and depth(n - 1) + 1
+
+sys.setrecursionlimit(10**6)
+print(depth(390))
+for way in lambda: Endless() < Endless(), lambda: Endless().x, evaluate, lambda: next(generate()):
+    try: way()
+    except RecursionError: print("raised")
+"#;
+
+#[test]
+fn endless_recursion_raises_before_the_stack_of_the_host_ends() {
+    let place = place_with_python();
+    let printed = place.ok(&["exec", &place.file("deep.py", ENDLESS_RECURSIONS)]);
+    assert_eq!(printed, format!("390\n{}", "raised\n".repeat(4)));
+}

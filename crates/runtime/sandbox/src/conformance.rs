@@ -10,6 +10,8 @@
 //!
 //! All scripts run, including those for features that the profile switches off: see [`refused`].
 
+#[path = "../tests/large_stack/mod.rs"]
+mod large_stack;
 #[path = "../tests/recorded/mod.rs"]
 mod recorded;
 mod refused;
@@ -19,6 +21,7 @@ mod traps;
 mod values;
 
 use crate::{Backend, Config, profile};
+use large_stack::with_large_stack;
 use recorded::Results;
 use refused::{DIFFERENCES, DISABLED};
 use script::{Conclusion, Script, Verdict};
@@ -201,7 +204,7 @@ fn conforms(backend: Backend) -> wasmtime::Result<Tally> {
 }
 
 fn assert_conforms(backend: Backend) {
-    let tally = conforms(backend).expect("an engine on this machine");
+    let tally = with_large_stack(|| conforms(backend)).expect("an engine on this machine");
     // Written directly, because the test harness hides what passing tests print.
     writeln!(std::io::stderr(), "{backend:?}: {tally:?}").expect("standard error is open");
     assert!(tally.files > 400 && tally.conforming > 100_000, "{tally:?}");
@@ -254,7 +257,7 @@ fn a_wrong_script_fails_in_every_directive() {
         name: "wrong.wast".into(),
         contents: WRONG,
     };
-    let mut verdicts = run(&engine, &file, &mut Results::default())
+    let mut verdicts = with_large_stack(|| run(&engine, &file, &mut Results::default()))
         .expect("a store")
         .into_iter();
     assert_eq!(verdicts.next(), Some((2, Ok(Conclusion::Conforms))));

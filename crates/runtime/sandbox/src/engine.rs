@@ -224,7 +224,7 @@ impl Engine {
         Ok(compiled.is_some())
     }
 
-    /// Runs a task to its end on this thread, which needs 2 MiB of stack. `files` holds the
+    /// Runs a task to its end on this thread, which needs 4 MiB of stack. `files` holds the
     /// contents of the task's tree.
     pub fn run(&self, program: &Program, task: Task, files: Contents) -> Result<Executed, Failure> {
         self.run_until(program, task, files, &StopFlag::default())

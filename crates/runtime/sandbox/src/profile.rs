@@ -31,7 +31,7 @@ const REFERENCE_PROGRAM_BYTES: u64 = 64 << 20;
 
 /// Native stack for WebAssembly frames. It is deep enough for parsers and interpreters, and half of
 /// the smallest thread stack that [`Engine::run`](crate::Engine::run) may be called on.
-pub(crate) const WASM_STACK_BYTES: usize = 1 << 20;
+pub(crate) const WASM_STACK_BYTES: usize = 2 << 20;
 
 /// How WebAssembly is executed. This changes the speed, but neither fuel nor results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

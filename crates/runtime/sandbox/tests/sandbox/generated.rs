@@ -5,6 +5,7 @@
 //! output. So every computed value, including the bits of a NaN, can affect the outcome. Half of
 //! the modules may trap. The others are generated to avoid it.
 
+use crate::large_stack::with_large_stack;
 use crate::preview1::{FUNCTIONS, import};
 use crate::recorded::Results;
 use crate::rig::{ENGINE, PULLEY, summary, task, wat};
@@ -258,7 +259,7 @@ fn end(engine: &Engine, seed: u64, wasm: &[u8]) -> End {
     let run = engine
         .load(BlobId::of(wasm), &|_| Ok(wasm.to_vec()))
         .map_err(Failure::from)
-        .and_then(|program| engine.run(&program, task, Contents::default()));
+        .and_then(|program| with_large_stack(|| engine.run(&program, task, Contents::default())));
     match run {
         Ok(run) => End::Outcome(run.outcome),
         Err(Failure::StackExhausted) => End::Stack,

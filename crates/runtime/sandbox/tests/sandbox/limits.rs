@@ -1,5 +1,6 @@
 //! Limits: which of them lead to an outcome, and which to a failure.
 
+use crate::large_stack::with_large_stack;
 use crate::rig::{PULLEY, command, exit, exit_of, limited, load, outcome, run, task, wat};
 use pocketmesh_sandbox::{Contents, Failure, LoadError, ProgramError};
 use pocketmesh_types::{Exit, Fuel, limits};
@@ -68,7 +69,8 @@ fn stack_exhaustion_is_a_failure() {
     let wasm = wat(r#"(module (func $deep (param i32) (result i32)
             (i32.add (call $deep (i32.add (local.get 0) (i32.const 1))) (i32.const 1)))
         (func (export "_start") (drop (call $deep (i32.const 0)))))"#);
-    assert!(matches!(run(&wasm, task()), Err(Failure::StackExhausted)));
+    let compiled = with_large_stack(|| run(&wasm, task()));
+    assert!(matches!(compiled, Err(Failure::StackExhausted)));
     assert!(matches!(
         PULLEY.run(&load(&PULLEY, &wasm), task(), Contents::default()),
         Err(Failure::StackExhausted)

@@ -16,6 +16,8 @@ mod guests;
 #[path = "../preview1/kernels.rs"]
 mod kernel_calls;
 mod kernels;
+#[path = "../large_stack/mod.rs"]
+mod large_stack;
 mod limits;
 mod memory;
 mod memory_vectors;

@@ -287,6 +287,7 @@ impl<'a> Replay<'a> {
             job,
             inputs,
             blobs,
+            reduce,
             ..
         } = &*record
         {
@@ -295,9 +296,20 @@ impl<'a> Replay<'a> {
             self.job_notes.of_mut(id).origins = *origins;
             job_blobs::keep(self.store, &id, blobs);
             self.blobs.push((id, blobs.clone()));
+            if !self.restorer.is_removed(&id) {
+                // Other jobs need no inputs once they have ended, which only a later record tells.
+                if reduce.is_some() || job.native.as_ref().is_some_and(|native| native.rows) {
+                    pins::pin_inputs(self.store, job, &id);
+                }
+                pins::pin_names(self.store, job, inputs.names(), &id);
+                self.store.pin(origins.id, id.0);
+                if let Some(reduce) = reduce {
+                    self.store.pin(reduce.program, pins::inputs_of(&id));
+                }
+            }
         }
         self.restorer.doubt(record, self.peer.jobs());
-        if let Err(error) = keep(record, &mut self.restorer, self.store) {
+        if let Err(error) = keep(record, &mut self.restorer) {
             // Later errors may only follow from the first one.
             self.unwritten.get_or_insert(error);
         }
@@ -334,31 +346,10 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Restores the pins and the results of a record. Removes results whose outputs are lost, so
+/// Restores the results of a record, and their pins. Removes results whose outputs are lost, so
 /// that their tasks run again.
-fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::Result<()> {
+fn keep(record: &mut Record, restorer: &mut Restorer<'_>) -> io::Result<()> {
     match record {
-        Record::Submitted {
-            job,
-            inputs,
-            reduce,
-            origins,
-            ..
-        } => {
-            let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
-            if restorer.is_removed(&id) {
-                return Ok(());
-            }
-            // Other jobs need no inputs once they have ended, which only a later record tells.
-            if reduce.is_some() || job.native.as_ref().is_some_and(|native| native.rows) {
-                pins::pin_inputs(store, job, &id);
-            }
-            pins::pin_names(store, job, inputs.names(), &id);
-            store.pin(origins.id, id.0);
-            if let Some(reduce) = reduce {
-                store.pin(reduce.program, pins::inputs_of(&id));
-            }
-        }
         Record::Reduced { job, outcome } => {
             if let Ok(outcome) = outcome {
                 restorer.on_merged(job, outcome);
@@ -375,7 +366,8 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
             *finals = restorer.surviving(job, &stated, *bytes).ranges().collect();
         }
         Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
-        Record::Granted { .. }
+        Record::Submitted { .. }
+        | Record::Granted { .. }
         | Record::Checkpointed { .. }
         | Record::Drawn { .. }
         | Record::Agreed { .. }

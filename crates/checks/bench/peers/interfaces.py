@@ -38,6 +38,7 @@ IN_FLIGHT = 16
 RAY_BATCH = 100
 IDLE_SECONDS_PER_JOB = 0.001
 """So long is an idle daemon watched: 5 s at the full size."""
+FETCHED_JOBS_KEPT = 256
 FLIPPED = bytes(byte ^ 0x5A for byte in range(256))
 """What `builtin:kernels data` makes of each byte."""
 NOOP_INPUT, NOOP_OUTPUT = bytes(range(64)), bytes([32] * 32)
@@ -463,10 +464,14 @@ def waiting_jobs(rig: Rig, count: int) -> None:
 
 
 def history(rig: Rig, count: int) -> None:
+    released: list[str] = []
+    earlier = len(rig.client.jobs())
+
     def finish(jobs: range) -> None:
         with closing(Http(rig.client)) as http:
             fetched: list[str] = []
             for number in jobs:
+                released.extend(fetched)
                 job = http.run_noop(fetched=fetched)
                 fetched = [job] if number % 2 else []
 
@@ -486,6 +491,9 @@ def history(rig: Rig, count: int) -> None:
             rig.client.status()
     with rig.timed(Row("`Client.jobs`")):
         assert count // 2 <= len(jobs & {job["id"] for job in rig.client.jobs()})
+    # It is not idle before it has removed the jobs that were fetched just before the stop.
+    kept = earlier + len(missing) - len(released) + FETCHED_JOBS_KEPT
+    until(lambda: len(rig.client.jobs()) <= kept)
     watch("the idle daemon")
     busy, waiting = occupy(rig), submit_echo(rig, 0)
     watch("the same, while a job waits")

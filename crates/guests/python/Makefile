@@ -57,15 +57,20 @@ cpython/Makefile: cpython.unpacked libz.a libbz2.a liblzma.a
 
 CPYTHON := libpython3.13.a Modules/_decimal/libmpdec/libmpdec.a Modules/expat/libexpat.a \
   Modules/_hacl/libHacl_Hash_SHA2.a
+# Each call stores and checks the fuel, so the link inlines those that the profile shows to be hot.
+# The profile is from a native build, and fits no function whose source differs for 32 bits.
+GUIDED := -flto=thin -fprofile-instr-use=../cpython.profdata -Wno-profile-instr-out-of-date
 
-cpython.built: cpython/Makefile
+cpython.profdata: $(RECIPE)/profile.txt.xz tools.done
+	xz --decompress --stdout $< >profile.txt
+	llvm-profdata merge --output $@ profile.txt
+
+# The parser is left out: with inlined rules, its deepest recursion would exceed the host's stack.
+cpython.built: cpython/Makefile cpython.profdata
+	$(MAKE) -C cpython Parser/parser.o
+	$(MAKE) -C cpython libpython3.13.a EXTRA_CFLAGS='$(GUIDED)'
 	$(MAKE) -C cpython $(CPYTHON) pybuilddir.txt
 	touch $@
-
-operator.o: cpython.built $(RECIPE)/patches/operator.patch
-	patch --quiet --output operator.c cpython/Modules/_operator.c $(RECIPE)/patches/operator.patch
-	wasi-cc -O3 -DNDEBUG -fwrapv -DPy_BUILD_CORE_BUILTIN -Icpython -Icpython/Include \
-	  -Icpython/Include/internal -Icpython/Modules -c operator.c
 
 # Packages. Each is installed into a folder of its own under `site`.
 
@@ -150,14 +155,14 @@ standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 # The runtimes
 
 python-numpy_PACKAGES := numpy
-python-numpy_OPTIONS := operator.o numeric.o
-python-numpy.wasm: operator.o numeric.o
+python-numpy_OPTIONS := numeric.o
+python-numpy.wasm: numeric.o
 # scipy precedes pandas. Otherwise the type of its catch blocks gets an index from 64 to 127, which
 # --compress-relocations writes without its sign, and the module is invalid.
 python-science_PACKAGES := numpy scipy sklearn pandas $(PURE)
 python-science_OPTIONS := -DSCIENCE -Izstd/lib --embed-dir=. $(RECIPE)/src/science/unpack.c \
-  operator.o numeric.o exceptions.o -llapack -lsetjmp -lzstd
-python-science.wasm: operator.o numeric.o exceptions.o liblapack.a libzstd.a \
+  numeric.o exceptions.o -llapack -lsetjmp -lzstd
+python-science.wasm: numeric.o exceptions.o liblapack.a libzstd.a \
   $(RECIPE)/src/science/unpack.c
 # The library has no sources, so the columns of its bytecode would mark nothing in a traceback.
 python-science_PACK := -X no_debug_ranges
@@ -172,7 +177,8 @@ NO_NAMES := -Wl,--strip-all,--compress-relocations
 	wasi-cc -std=gnu23 -O2 -DNDEBUG -I$(RECIPE)/src -Icpython -Icpython/Include -o $@ -nostartfiles \
 	  $(RECIPE)/src/*.c $*.c @$*.objects $($*_OPTIONS) \
 	  $(addprefix cpython/,$(CPYTHON)) -L. -lz -lbz2 -llzma \
-	  $(WRAPPED:%=-Wl,--wrap=%) -Wl,--stack-first,-z,stack-size=4194304,--fatal-warnings $(NO_NAMES)
+	  $(WRAPPED:%=-Wl,--wrap=%) -Wl,--stack-first,-z,stack-size=4194304,--fatal-warnings \
+	  -Wl,--lto-O3 $(NO_NAMES)
 
 # Unpacking takes as much memory as the dictionary.
 dist/%.wasm.xz: %.wasm

@@ -224,3 +224,14 @@ fn endless_recursion_raises_before_the_stack_of_the_host_ends() {
     let printed = place.ok(&["exec", &place.file("deep.py", ENDLESS_RECURSIONS)]);
     assert_eq!(printed, format!("390\n{}", "raised\n".repeat(4)));
 }
+
+#[test]
+fn the_collector_frees_a_cycle_with_a_methodcaller() {
+    let place = place_with_python();
+    let script = "import gc, operator\ncycle = {}\ncycle[0] = operator.methodcaller('f', cycle)\n\
+        del cycle\nprint(gc.collect() > 0)";
+    assert_eq!(
+        place.ok(&["exec", &place.file("cycle.py", script)]),
+        "True\n"
+    );
+}

@@ -12,8 +12,8 @@ int __main_void(void);
 // CPython's exit code if it cannot flush its streams.
 enum { EXIT_NOT_FLUSHED = 120 };
 
-// CPython must raise RecursionError before the host's stack of 1 MiB ends, because such a task has no
-// outcome. Measured on x86-64: one of its units of recursion in C takes up to 700 bytes.
+// CPython must raise RecursionError before the host's stack of 2 MiB ends, because such a task has no
+// outcome. Measured on x86-64: one of its units of recursion in C takes up to 1,200 bytes.
 enum { C_RECURSION_UNITS = 1200 };
 
 // The module _task.py.

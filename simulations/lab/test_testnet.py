@@ -104,7 +104,7 @@ def test_a_testnet_leaves_the_downloads_of_its_owner_alone(lab):
     own = lab.folder / "owner" / "downloads" / "thesis.pdf"
     own.parent.mkdir(parents=True)
     own.write_text("the only copy")
-    Testnet(lab, "--peers", "1", "--dir", own.parent.parent)
+    Testnet(lab, "--peers", "2", "--dir", own.parent.parent)
     assert list(own.parent.iterdir()) == [own]
     assert own.read_text() == "the only copy"
 

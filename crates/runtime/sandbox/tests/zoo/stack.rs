@@ -58,7 +58,9 @@ fn endless() -> Vec<Animal> {
             "stack/frames of 5,000 locals",
             || frame_of_locals(5000, true),
             Expect::Always(End::StackExhausted),
-        ),
+        )
+        // Each frame calls the host 5,000 times, so the usual fuel ends before the stack does.
+        .with(|limits| limits.fuel.0 *= 10),
         Animal::text(
             "stack/recursion that costs too much",
             module(r#"(func $f (export "_start") (call $f))"#),

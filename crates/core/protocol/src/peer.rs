@@ -27,7 +27,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_ledger::record::Content;
+use pocketmesh_ledger::record::{Content, Payment};
 use pocketmesh_types::{Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix, Route};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
@@ -218,10 +218,7 @@ impl Peer {
             Input::NoRoom(item) => self.compute.on_no_room(&mut self.context, item),
             Input::Sent { peer, bytes } => self.context.reputation.sent(peer, bytes),
             Input::Stored { record } => self.on_stored(record),
-            Input::Paid { id, payment } => {
-                self.context.settlement.on_paid(id, payment);
-                self.retransmit_soon();
-            }
+            Input::Paid { id, payment } => self.on_paid(id, payment),
             Input::CreditStored { id } => self.on_credit_stored(id),
             Input::Backings(backings) => self.context.settlement.on_backings(backings),
             Input::CreditFailed { reason } => self.on_credit_failed(reason),
@@ -549,6 +546,18 @@ impl Peer {
                 self.compute.on_message(context, from, is_member, message);
             }
         }
+    }
+
+    /// A payment is on disk, and leaves now.
+    fn on_paid(&mut self, id: StoreId, payment: Payment) {
+        let payee = self.context.settlement.on_paid(id, payment);
+        // A worker leaves when it has no tasks, also if its results still await their checks, and
+        // it does not come back for its pay.
+        if let Some(peer) = payee.filter(|it| !self.context.mesh.is_connected(it)) {
+            let contacts = Vec::new();
+            self.context.emit(Effect::Connect { peer, contacts });
+        }
+        self.retransmit_soon();
     }
 
     /// Makes sure that unacknowledged payments are sent again soon.

@@ -335,10 +335,9 @@ impl State {
     }
 
     /// A payment that [`Effect::Pay`] asked for is signed and on disk. Now it may leave.
-    pub fn on_paid(&mut self, id: StoreId, payment: Payment) {
-        let Some(opened) = self.bookkeeper.on_paid(id) else {
-            return;
-        };
+    /// Returns its payee, if it does.
+    pub fn on_paid(&mut self, id: StoreId, payment: Payment) -> Option<PeerId> {
+        let opened = self.bookkeeper.on_paid(id)?;
         let voucher = opened.voucher;
         let payee = voucher.payee;
         let sealed = payment.voucher.clone();
@@ -346,12 +345,14 @@ impl State {
         self.spent.on_paid(&opened);
         opened.usages().for_each(|usage| self.meters.on_paid(usage));
         if let Err(wrong) = self.bookkeeper.apply(&Entry::Paid(opened)) {
-            return self.bookkeeper.refuse(payee, wrong.into());
+            self.bookkeeper.refuse(payee, wrong.into());
+            return None;
         }
         self.bookkeeper.set_newest(&voucher, sealed);
         self.outgoing.send(&mut self.bookkeeper, sent);
         self.granted.mark_unsettled(payee);
         self.review_limits(payee);
+        Some(payee)
     }
 
     /// A record that [`Effect::Store`] asked for is on disk. If it is a payment to us, we can rely

@@ -309,6 +309,23 @@ fn a_stopped_job_pays_for_what_was_delivered() {
 }
 
 #[test]
+fn a_worker_that_has_left_is_dialled_for_its_pay() {
+    let (mut world, requester, workers) = World::mesh(5, 3);
+    let id = world.submit_plain(requester, &job("count", 5_000, 1));
+    world.run_for(seconds(5));
+    world.disconnect(requester, workers[0]);
+    world.unreachable.insert((workers[0], requester));
+    world.command(requester, Command::Stop(id));
+    world.run_for(seconds(30));
+
+    let (given, received) = world.paid(requester, workers[0]);
+    assert!(given > received);
+    assert_eq!(world.node(requester).dialled, [workers[0]].into());
+    world.connect(requester, workers[0]);
+    settled(&mut world, requester, &workers);
+}
+
+#[test]
 fn a_worker_that_demands_credit_accepts_no_work_from_strangers() {
     let (mut world, requester, workers) = World::mesh(6, 2);
     world.node_mut(workers[0]).unpaid = Unpaid::None;

@@ -176,6 +176,8 @@ pub struct Node {
     pub heard: BTreeMap<&'static str, u64>,
     /// Peers that it has banned.
     pub banned: Vec<(PeerId, &'static str)>,
+    /// Peers that it has tried to connect to.
+    pub dialled: BTreeSet<PeerId>,
     pub claims: BTreeSet<ClaimId>,
     pub owed: BTreeMap<(PeerId, JobId), Credits>,
     pub accepted: u64,

@@ -196,6 +196,7 @@ impl Network for World {
 
     /// A peer connects to another if it knows its contact.
     fn dial(&mut self, at: u32, peer: PeerId, contacts: &[Bytes]) {
+        self.node_at_mut(at).dialled.insert(peer);
         let span = self.latency();
         if contacts == [contact_of(peer)] {
             self.core.schedule(span, Dialled(self.id(at), peer));

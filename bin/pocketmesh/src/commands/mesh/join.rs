@@ -294,7 +294,8 @@ fn offer(
         _ => identity::gives(&config) + ".",
     };
     let is_portable = matches!(args.device.profile, Some(Profile::Phone | Profile::Laptop));
-    if config.provide.relay && !is_portable && (invitation.ticket.is_none() || is_back) {
+    let serves_strangers = invitation.ticket.is_none() && !config.provide.private;
+    if config.provide.relay && !is_portable && (serves_strangers || is_back) {
         gives += "\n  it may relay connections between other peers.";
     }
     if invitation.ticket.is_some() && !is_back {

@@ -49,6 +49,11 @@ pub fn static_package(processor: &str) -> String {
     format!("pocketmesh-{VERSION}-{processor}-unknown-linux-musl.tar.gz")
 }
 
+/// The folder that has all files of a package.
+fn folder_in(package: &str) -> &str {
+    package.trim_end_matches(".tar.gz")
+}
+
 /// Fills `served` from the release's tar files in `given`, and from `binary` if none is for its
 /// processor. `code` gets the machine code of those tar files. Blocks.
 pub fn prepare(
@@ -61,7 +66,7 @@ pub fn prepare(
     names.retain(|name| given.join(name).exists());
     for name in &names {
         let source = given.join(name);
-        let fill = |tar: &mut Tar| copy_without_code(&source, code, tar);
+        let fill = |tar: &mut Tar| copy_without_code(&source, folder_in(name), code, tar);
         refresh(&source, &served.join(name), Compression::default(), fill).map_err(|error| {
             let source = source.display();
             io::Error::other(format!(
@@ -74,7 +79,7 @@ pub fn prepare(
             target_env = "musl" => static_package(ARCH),
             _ => format!("pocketmesh-{VERSION}-{ARCH}-unknown-linux-gnu.tar.gz"),
         };
-        let fill = |tar: &mut Tar| add_binary(binary, name.trim_end_matches(".tar.gz"), tar);
+        let fill = |tar: &mut Tar| add_binary(binary, folder_in(&name), tar);
         // Every first start waits for this one.
         refresh(binary, &served.join(&name), Compression::fast(), fill)?;
         names.push(name);
@@ -113,11 +118,22 @@ fn refresh(
 
 /// The machine code of the Python runtimes is over half of a package. A newcomer fetches it from
 /// the host's peers when a job first needs it.
-fn copy_without_code(source: &Path, code: &CodeFiles, tar: &mut Tar) -> io::Result<()> {
+fn copy_without_code(
+    source: &Path,
+    folder: &str,
+    code: &CodeFiles,
+    tar: &mut Tar,
+) -> io::Result<()> {
     let mut archive = Archive::new(GzDecoder::new(File::open(source)?));
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
+        if !path.starts_with(folder) {
+            let path = path.display();
+            return Err(io::Error::other(format!(
+                "it has `{path}`, of another package"
+            )));
+        }
         if path.iter().all(|part| part != "machine-code") {
             tar.append_data(&mut entry.header().clone(), &path, &mut entry)?;
         } else if let Some(name) = path.file_name() {
@@ -193,10 +209,12 @@ mod tests {
         }
 
         fn give(&self, processor: &str) -> PathBuf {
-            let path = self.path("given").join(static_package(processor));
+            let package = static_package(processor);
+            let path = self.path("given").join(&package);
             let file = GzEncoder::new(File::create(&path).unwrap(), Compression::none());
             let mut tar = Builder::new(file);
-            for name in ["p/pocketmesh", &format!("p/machine-code/{CODE}")] {
+            for name in ["pocketmesh", &format!("machine-code/{CODE}")] {
+                let name = Path::new(folder_in(&package)).join(name);
                 let mut header = Header::new_gnu();
                 header.set_size(6);
                 tar.append_data(&mut header, name, &b"static"[..]).unwrap();
@@ -241,8 +259,19 @@ mod tests {
         let mut archive = Archive::new(GzDecoder::new(served));
         let paths = archive.entries().unwrap();
         let paths = Vec::from_iter(paths.map(|it| it.unwrap().path().unwrap().into_owned()));
-        assert_eq!(paths, [Path::new("p/pocketmesh")]);
+        let folder = PathBuf::from(folder_in(&static_package(PHONES)));
+        assert_eq!(paths, [folder.join("pocketmesh")]);
         assert_eq!(fs::read(host.path("cache").join(CODE)).unwrap(), b"static");
+    }
+
+    #[test]
+    fn a_package_that_was_renamed_to_another_processor_is_not_served() {
+        let host = Host::new();
+        let renamed = host.path("given").join(static_package(PHONES));
+        fs::rename(host.give("x86_64"), renamed).unwrap();
+        let error = host.prepare().unwrap_err().to_string();
+        assert!(error.contains("x86_64"), "{error}");
+        assert_eq!(host.served(), 0);
     }
 
     #[test]

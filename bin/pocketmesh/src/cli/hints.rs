@@ -21,6 +21,8 @@ const HABITS: &[(&[&str], &[&str])] = &[
     (&["stats"], &["status", "storage status"]),
     (&["df", "system df"], &["storage status", "keep list"]),
     (&["whoami", "key list", "key show"], &["id"]),
+    (&["key backup", "key save"], &["key export"]),
+    (&["key restore", "key recover"], &["key import"]),
     (&["login", "signin"], &["join"]),
     (&["clone"], &["join", "storage get"]),
     (&["swarm"], &["mesh create", "invite", "join"]),

@@ -475,10 +475,14 @@ def history(rig: Rig, count: int) -> None:
                 job = http.run_noop(fetched=fetched)
                 fetched = [job] if number % 2 else []
 
-    def watch(name: str) -> None:
+    def used_in(seconds: float) -> float:
         began = processor_seconds()
-        time.sleep(IDLE_SECONDS_PER_JOB * rig.sizes[-1])
-        rig.note(Row(name, unit=CPU, is_flat=True), processor_seconds() - began)
+        time.sleep(seconds)
+        return processor_seconds() - began
+
+    def watch(name: str) -> None:
+        used = used_in(IDLE_SECONDS_PER_JOB * rig.sizes[-1])
+        rig.note(Row(name, unit=CPU, is_flat=True), used)
 
     missing = range(max((size for size in rig.sizes if size < count), default=0), count)
     with ThreadPoolExecutor(4) as threads:
@@ -494,6 +498,8 @@ def history(rig: Rig, count: int) -> None:
     # It is not idle before it has removed the jobs that were fetched just before the stop.
     kept = earlier + len(missing) - len(released) + FETCHED_JOBS_KEPT
     until(lambda: len(rig.client.jobs()) <= kept)
+    # These removals may cause a checkpoint of the journal.
+    until(lambda: used_in(0.2) < 0.02)
     watch("the idle daemon")
     busy, waiting = occupy(rig), submit_echo(rig, 0)
     watch("the same, while a job waits")

@@ -197,6 +197,45 @@ pub struct Opened {
     pub recovered: Recovered,
 }
 
+/// A journal that has been read, and that writes nothing yet.
+pub struct Replayed {
+    folder: FolderLock,
+    file: File,
+    recovered: Recovered,
+    chain: Chain,
+    rotation: Option<Rotation<File>>,
+}
+
+impl Replayed {
+    /// Starts its thread. That may take a checkpoint at once, so whatever the caller has to save of
+    /// the records must be on disk by now.
+    pub fn start(self) -> Result<Opened, OpenError> {
+        let reserve = Reserve::of(self.folder.path());
+        let rotation = self.rotation.map(|Rotation { growth, rotator }| {
+            let rotator = RotateWithReserve {
+                rotator,
+                reserve: reserve.clone(),
+            };
+            Rotation {
+                growth,
+                rotator: Box::new(rotator),
+            }
+        });
+        let disk = WithReserve {
+            disk: self.file,
+            reserve,
+        };
+        let path = self.folder.path().join(FILE_NAME);
+        let (journal, events) = Journal::start(disk, self.chain, Some(self.folder), rotation)
+            .map_err(|source| OpenError::Io { path, source })?;
+        Ok(Opened {
+            journal,
+            events,
+            recovered: self.recovered,
+        })
+    }
+}
+
 impl Journal {
     /// Opens the journal of a folder, or creates one. Passes every record to `replay`, in order,
     /// with its number. If an error is returned, the caller must discard what it has built from
@@ -210,17 +249,24 @@ impl Journal {
         replay: impl FnMut(u64, &[u8]) -> Result<(), BoxError>,
     ) -> Result<Opened, OpenError> {
         let (file, recovered, chain, _) = open_in(&System, folder.path(), context, replay)?;
-        Self::start_in(folder, file, recovered, chain, None)
+        let replayed = Replayed {
+            folder: folder.clone(),
+            file,
+            recovered,
+            chain,
+            rotation: None,
+        };
+        replayed.start()
     }
 
-    /// Like [`open`](Self::open), and takes a checkpoint whenever the journal has grown enough
-    /// since the last one.
-    pub fn open_with_checkpoints(
+    /// Reads the journal like [`open`](Self::open). Once it is started, it takes a checkpoint
+    /// whenever it has grown enough since the last one.
+    pub fn replay(
         folder: &FolderLock,
         context: Hash,
         mut replay: impl FnMut(u64, &[u8]) -> Result<(), BoxError>,
         condense: impl Condense + 'static,
-    ) -> Result<Opened, OpenError> {
+    ) -> Result<Replayed, OpenError> {
         let mut tail = TailCounter::default();
         let (file, recovered, chain, growth) =
             open_in(&System, folder.path(), context, |sequence, payload| {
@@ -238,42 +284,12 @@ impl Journal {
             growth: Growth { replaced, ..growth },
             rotator: Box::new(checkpoints),
         };
-        Self::start_in(folder, file, recovered, chain, Some(rotation))
-    }
-
-    fn start_in(
-        folder: &FolderLock,
-        file: File,
-        recovered: Recovered,
-        chain: Chain,
-        rotation: Option<Rotation<File>>,
-    ) -> Result<Opened, OpenError> {
-        let reserve = Reserve::of(folder.path());
-        let rotation = rotation.map(|Rotation { growth, rotator }| {
-            let rotator = RotateWithReserve {
-                rotator,
-                reserve: reserve.clone(),
-            };
-            Rotation {
-                growth,
-                rotator: Box::new(rotator),
-            }
-        });
-        let disk = WithReserve {
-            disk: file,
-            reserve,
-        };
-        let (journal, events) =
-            Self::start(disk, chain, Some(folder.clone()), rotation).map_err(|source| {
-                OpenError::Io {
-                    path: folder.path().join(FILE_NAME),
-                    source,
-                }
-            })?;
-        Ok(Opened {
-            journal,
-            events,
+        Ok(Replayed {
+            folder: folder.clone(),
+            file,
             recovered,
+            chain,
+            rotation: Some(rotation),
         })
     }
 

@@ -187,8 +187,8 @@ impl Books {
     /// The same with checkpoints, which `condense` takes.
     pub fn write_with(&self, condense: impl Condense + 'static) {
         let lock = FolderLock::acquire(self.home.dir()).expect("a lock");
-        let opened = Journal::open_with_checkpoints(&lock, self.context(), |_, _| Ok(()), condense);
-        self.append(opened.expect("a journal"));
+        let replayed = Journal::replay(&lock, self.context(), |_, _| Ok(()), condense);
+        self.append(replayed.expect("a journal").start().expect("a thread"));
     }
 
     /// Takes checkpoints as the folder's daemon would.

@@ -16,17 +16,14 @@ use crate::{
         Appender, Entry, HighWaterMark,
         checkpoint::Content,
         condense::{Condenser, Forgotten},
-        replay,
+        replay::{self, Decoded},
     },
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_home::{Home, KeyError};
 use pocketmesh_ledger::journal::{HeaderError, ReadError};
 use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
-use pocketmesh_store::{
-    FolderLock, Index, index,
-    journal::{self, BoxError},
-};
+use pocketmesh_store::{FolderLock, Index, index, journal};
 use pocketmesh_types::{Bytes, JobId, RangeSet};
 use pocketmesh_wire::Key;
 use results::Restorer;
@@ -227,11 +224,8 @@ impl<'a> Replay<'a> {
             forgotten,
             is_only_copy: self.restorer.is_only_copy(),
         };
-        let opened = inspected.and_then(|()| {
-            replay::open(lock, context, condenser, |sequence, payload| {
-                self.take(sequence, payload)
-            })
-        });
+        let opened =
+            inspected.and_then(|()| replay::open(lock, context, condenser, |it| self.take(it)));
         self.restorer.hold_unknown(self.peer.jobs());
         self.restorer.pin_inputs(self.peer.jobs());
         self.restore_blobs();
@@ -251,8 +245,12 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn take(&mut self, sequence: u64, payload: &[u8]) -> Result<(), BoxError> {
-        let entry = Entry::decode(payload)?;
+    fn take(&mut self, decoded: Decoded) {
+        let Decoded {
+            sequence,
+            entry,
+            payload,
+        } = decoded;
         if let Entry::Checkpoint(end) = &entry {
             let content = self.checkpoint.take().unwrap_or_default();
             if !end.is_of(&self.peer.settlement().accounts().me(), content) {
@@ -261,16 +259,16 @@ impl<'a> Replay<'a> {
                     "the checkpoint in record {sequence} is not signed by this peer; {advice}"
                 ));
             }
-            return Ok(());
+            return;
         }
         if sequence > 0 && self.records == 0 {
             self.checkpoint = Some(Content::default());
         }
         self.records += 1;
         if let Some(content) = &mut self.checkpoint {
-            content.add(payload);
+            content.add(&payload);
         }
-        self.take_entry(sequence, entry)
+        self.take_entry(sequence, entry);
     }
 
     /// Restores what the daemon itself keeps about a record of computing.
@@ -315,7 +313,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn take_entry(&mut self, sequence: u64, entry: Entry) -> Result<(), BoxError> {
+    fn take_entry(&mut self, sequence: u64, entry: Entry) {
         entry.add_to(&mut self.job_notes.stories);
         match entry {
             Entry::Protocol(mut record) => {
@@ -342,7 +340,6 @@ impl<'a> Replay<'a> {
             | Entry::Story { .. }
             | Entry::Checkpoint(_) => {}
         }
-        Ok(())
     }
 }
 

@@ -123,7 +123,9 @@ impl<'a> Restorer<'a> {
         // Files that were not synced may be torn, or ahead of the journal.
         if self.listed.insert(*job) && !self.has_synced_files(job) {
             self.rewritten.insert(*job);
-            self.results.clear(job)?;
+            if self.may_have_folder(job) {
+                self.results.clear(job)?;
+            }
         }
         if self.rewritten.contains(job) {
             self.results.put(job, tasks)?;

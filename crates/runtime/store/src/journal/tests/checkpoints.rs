@@ -31,8 +31,8 @@ fn open(folder: &Path) -> (Opened, Accounts) {
             Ok(fold(&mut accounts, payload)?)
         }
     };
-    let opened = Journal::open_with_checkpoints(&lock, context(), visit, TestCondenser);
-    (opened.unwrap(), accounts)
+    let replayed = Journal::replay(&lock, context(), visit, TestCondenser);
+    (replayed.unwrap().start().unwrap(), accounts)
 }
 
 /// Appends `count` records, and returns how many checkpoints were taken in the meantime.

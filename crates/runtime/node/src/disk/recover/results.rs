@@ -337,9 +337,10 @@ mod tests {
         let job = JobId::default();
         let finals = RangeSet::from_iter([0]);
         let ranges = folder.path().join(job.to_string()).join("ranges");
-        results
-            .put(&job, &[printed(1, b"not in the journal")])
-            .expect("put");
+        // Short results would stay in memory.
+        let stray = Vec::from_iter((1..500).map(|task| printed(task, b"not in the journal")));
+        results.put(&job, &stray).expect("put");
+        assert!(ranges.exists());
 
         let mut restorer = Restorer::new(&results, &store);
         for stdout in [b"wrong", b"right"] {

@@ -203,8 +203,11 @@ impl Ended {
     pub fn fails(&self, code: i32, parts: &[&str]) {
         assert_eq!(self.code, code, "{self:?}");
         assert_eq!(self.stdout, "", "nothing on standard output");
-        assert!(self.stderr.starts_with("error: "), "{self:?}");
-        assert_eq!(self.stderr.lines().count(), 1, "one line: {}", self.stderr);
+        // On a busy machine, a command first says that it loads a runtime.
+        let lines = self.stderr.lines();
+        let lines = Vec::from_iter(lines.skip_while(|line| line.starts_with("loading ")));
+        assert_eq!(lines.len(), 1, "one line: {}", self.stderr);
+        assert!(lines[0].starts_with("error: "), "{self:?}");
         for part in parts {
             assert!(self.stderr.contains(part), "{part:?} in {:?}", self.stderr);
         }

@@ -86,8 +86,10 @@ fn jobs_run_behind_one_router_one_relay_and_full_queues() {
 
 #[test]
 fn pools_keep_the_bound_through_crashes_if_half_of_the_workers_lie() {
-    let wrong = (1..=5).map(|seed| passes("room-liars", seed).figure("accepted_wrong_share"));
-    assert!(wrong.sum::<f64>() / 5.0 <= 1e-3);
+    // The bound is on the mean. Most runs accept no lie, and a few accept all those of a pool.
+    let wrong = (1..=20).map(|seed| passes("room-liars", seed).figure("accepted_wrong_share"));
+    let mean = wrong.sum::<f64>() / 20.0;
+    assert!(mean <= 1e-3, "{mean}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod choice;
 
 use crate::lone::{Detached, LoneDaemon};
+use crate::member::Member;
 use crate::program::{Place, assert_contains, text_of, typed};
 use crate::rig::{LIMIT, poll};
 use std::fs;
@@ -68,4 +69,15 @@ fn a_folder_that_has_met_nobody_moves_with_its_key_and_its_results() {
     place.ok(&["ledger", "audit"]);
     place.ok(&["data-dir", "backup", "copy"]);
     assert_eq!(place.ok(&["id", "--data-dir", "copy"]), peer);
+}
+
+#[test]
+fn only_a_device_that_serves_strangers_is_told_that_it_may_relay() {
+    let host = Member::new();
+    start(&host.place, "daemon --network testnet");
+    for (flags, relays) in [("", true), (" --private", false)] {
+        let joined = Member::new().run(&format!("join {}{flags}", host.address()));
+        assert_contains(joined.succeeds(), "joined `testnet`");
+        assert_eq!(joined.stderr.contains("may relay"), relays, "{joined:?}");
+    }
 }

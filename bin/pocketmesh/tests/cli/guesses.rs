@@ -78,6 +78,8 @@ const GUESSES: &[(&str, Option<&str>)] = &[
     ("mount mnt", Some("storage get")),
     ("stats", Some("storage status")),
     ("key list", Some("id")),
+    ("key backup", Some("key export")),
+    ("key restore", Some("key import")),
     ("serve", Some("daemon")),
     ("pull llama3.2", Some("model add")),
     ("run llama3.2", Some("chat --model")),

@@ -12,7 +12,7 @@ reading   The processor seconds of `import numpy` and of reading a large file, o
           their processes, less those of a task that does nothing.
 
 Except for `jobs`, the caller's own device runs nothing. It needs the wheel, requirements.txt,
-bubblewrap and access to /dev/fuse.
+bubblewrap and access to /dev/fuse; `reading` also the system's Python.
 """
 
 import argparse
@@ -22,7 +22,6 @@ import json
 import math
 import os
 import random
-import shutil
 import statistics
 import sys
 import tempfile
@@ -34,7 +33,7 @@ from pathlib import Path
 import hyperqueue  # type: ignore[import-not-found]
 import local_ray
 import numpy as np
-from daemons import Daemon, unprivileged, until
+from daemons import Daemon, run, unprivileged, until
 from hyperqueue.cluster import LocalCluster, WorkerConfig  # type: ignore[import-not-found]
 from local_ray import ray
 from rig import processor_seconds
@@ -48,6 +47,8 @@ seconds that all took."""
 
 SMALL_JOBS = 12
 MIB = 1 << 20
+LENT_PYTHON = "/usr/bin/python3"
+"""A lent task sees only the system's programs, and this script's Python may be none of them."""
 
 SET_UP = {
     "ray": {"caller": ["ray start --head"], "each device": ["ray start --address HEAD:6379"]},
@@ -152,13 +153,13 @@ def stdout_on_stderr() -> Iterator[None]:
         os.close(stdout)
 
 
-def timed(run: Map, calls: int, seconds: float) -> float:
+def timed(mapping: Map, calls: int, seconds: float) -> float:
     def wait(number: int) -> int:
         time.sleep(seconds)
         return number
 
     began = time.perf_counter()
-    assert run(wait, range(calls)) == list(range(calls))
+    assert mapping(wait, range(calls)) == list(range(calls))
     return round(time.perf_counter() - began, 2)
 
 
@@ -166,10 +167,10 @@ def compare_calls(args: argparse.Namespace) -> None:
     ideal = math.ceil(args.calls / (args.devices * args.slots)) * args.seconds
     times = {}
     for name, system in {"ray": on_ray, "pocketmesh": on_lenders}.items():
-        with system(args.devices, args.slots) as run:
+        with system(args.devices, args.slots) as mapping:
             # Ray's nodes go on starting processes after they have joined.
             time.sleep(args.pause)
-            times[name] = {it: timed(run, args.calls, args.seconds) for it in ("cold", "warm")}
+            times[name] = {it: timed(mapping, args.calls, args.seconds) for it in ("cold", "warm")}
         line = {"system": name, "seconds": times[name], "set_up": SET_UP[name]}
         print(json.dumps(line), flush=True)
     ratios = {it: round(times["pocketmesh"][it] / times["ray"][it], 3) for it in times["ray"]}
@@ -240,8 +241,8 @@ def compare_commands(args: argparse.Namespace) -> None:
 
 def fill_project(project: Path, mebibytes: int) -> None:
     project.chmod(0o755)
-    for package in Path(np.__file__).parents[1].glob("numpy*"):
-        shutil.copytree(package, project / "site-packages" / package.name)
+    pip = sys.executable, "-m", "pip", "--python", LENT_PYTHON
+    run(*pip, "install", "--target", project / "site-packages", f"numpy=={np.__version__}")
     with (project / "large").open("wb") as file:
         file.writelines(random.Random(0).randbytes(MIB) for _ in range(mebibytes))
     # Only a large folder is sent on demand.
@@ -266,7 +267,7 @@ def compare_reading(args: argparse.Namespace) -> None:
         project = Path(folder)
         fill_project(project, args.mebibytes)
         packages, large = project / "site-packages", project / "large"
-        python = f"OPENBLAS_NUM_THREADS=1 PYTHONPATH={packages} {Path(sys.executable).resolve()}"
+        python = f"OPENBLAS_NUM_THREADS=1 PYTHONPATH={packages} {LENT_PYTHON}"
         lines = {
             "import_numpy": f"{python} -BP -c 'import numpy'",
             "read": f"dd if={large} of=/dev/null bs=1M status=none",

@@ -28,19 +28,18 @@ impl Queues {
     fn job(&mut self, at: u32, job: JobView<'_>, violations: &mut Violations) {
         self.ballots = self.ballots.max(job.task_states().len());
         let granted = job.leases().len();
-        let open = (granted + 1) * OPEN_PER_LEASE;
         if granted > LEASES_KEPT + limits::LEASES_PER_JOB_MAX
             || job.live().count() > limits::LEASES_PER_JOB_MAX
         {
             violations.add(|| format!("peer {at}: a job with {granted} leases"));
         }
-        if job.task_states().len() > open {
-            violations.add(|| {
-                format!(
-                    "peer {at}: a job with {} open tasks",
-                    job.task_states().len()
-                )
-            });
+        // Audit batches bound the audits. A pool's sample needs no lease, and outlasts a restart.
+        let tasks = job.task_states().keys();
+        let open = tasks
+            .filter(|&&task| job.held_in(task..task + 1).next().is_none())
+            .count();
+        if open > (granted + 1) * OPEN_PER_LEASE {
+            violations.add(|| format!("peer {at}: a job with {open} open tasks"));
         }
     }
 }

@@ -93,6 +93,12 @@ fn pools_keep_the_bound_through_crashes_if_half_of_the_workers_lie() {
 }
 
 #[test]
+fn a_requester_restarts_while_it_audits_most_of_a_pool() {
+    // With this seed, it then has thousands of audits and no lease.
+    passes("room-liars", 31);
+}
+
+#[test]
 fn a_campaign_delivers_as_it_goes_and_keeps_what_it_has() {
     passes("campaign", 1);
 }
